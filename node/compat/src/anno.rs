@@ -1,10 +1,8 @@
 //! `/anno`: extraction, crawls and search in the shapes that clients of Anno expect.
 
 use api::extract::{ContentNode, Extraction};
-use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::Response;
 use axum::routing::{get, post};
 use base::grant::Grant;
 use fetch::extract::{ExtractError, Format, Options};
@@ -15,11 +13,10 @@ use protocol::features::Feature;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 mod crawl_status;
@@ -117,13 +114,13 @@ impl Batch {
     async fn answer(
         &self,
         (app, caller): (&App, &Caller<SCAN>),
-        (idempotency, body): (&Idempotency, BodyDigests),
+        body: BodyDigests,
         arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         caller.check_size(self.urls.len(), body.bytes)?;
-        let write = caller.idempotent_write(idempotency, body);
-        let once = IdempotentRequest::new(app, caller, idempotency, body)
-            .demand(extract::demand(self.urls.len()));
+        let write = caller.idempotent_write(body);
+        let once =
+            IdempotentRequest::new(app, caller, body).demand(extract::demand(self.urls.len()));
         once.media_type(NDJSON)
             .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
             .await
@@ -136,7 +133,7 @@ impl Batch {
         grant: Grant,
         write: &IdempotentWrite,
         arrange: impl FnOnce(Vec<Vec<Value>>) -> Vec<Value>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let format = Format::Nodes;
         let max_nodes = Some(self.max_nodes);
         let options = Options {
@@ -207,14 +204,8 @@ fn only(object: &mut Object<'_, '_>, name: &str, supported: bool) {
     operation_id = "anno_fetch",
     responses((status = 200, content_type = NDJSON, body = String,
         description = "Lines `metadata`, `confidence`, `node`, `provenance` and `done`, or one `error`")))]
-async fn fetch(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Fetch>,
-) -> Result<Response, Problem> {
-    body.value.0.answer((&app, &caller), (&idempotency, body.digests), |pages| pages.concat()).await
+async fn fetch(app: App, caller: Caller<SCAN>, body: Json<Fetch>) -> HttpResult {
+    body.value.0.answer((&app, &caller), body.digests, |pages| pages.concat()).await
 }
 
 /// Fetch several pages
@@ -222,13 +213,7 @@ async fn fetch(
     operation_id = "anno_batch_fetch",
     responses((status = 200, content_type = NDJSON, body = String,
         description = "The lines of each page, each in a `source_event`")))]
-async fn batch(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Batch>,
-) -> Result<Response, Problem> {
+async fn batch(app: App, caller: Caller<SCAN>, body: Json<Batch>) -> HttpResult {
     let Batch { urls, parallel, .. } = &body.value;
     if !BATCH_URLS.contains(&urls.len()) {
         return Err(Problem::malformed("a batch has from 1 to 10 URLs"));
@@ -250,7 +235,7 @@ async fn batch(
         lines.push(event("batch_end", &totals));
         lines
     };
-    body.value.answer((&app, &caller), (&idempotency, body.digests), arrange).await
+    body.value.answer((&app, &caller), body.digests, arrange).await
 }
 
 fn event(kind: &str, payload: &Value) -> Value {

@@ -4,9 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use api::search::Citation;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use documents::answers::{Ask, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, metering, question};
 use documents::{change_documents, redline};
@@ -20,11 +18,9 @@ use search::passages::sentences;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::HttpResult;
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 const COLLECTION: &str = "anno";
@@ -42,7 +38,6 @@ struct Level {
     sentences: usize,
 }
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(index), Guards::closed_by(&[Feature::Documents]))
@@ -142,14 +137,8 @@ impl FromShape for Rag {
 /// Anno: store or replace documents
 #[utoipa::path(post, path = "/anno/v1/semantic/index", tag = "facades", operation_id = "anno_semantic_index",
     responses((status = 202, description = "`status` and `count`", body = Value)))]
-async fn index(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Index>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn index(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Index>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let count = body.value.0.len();
     caller.check_size(count, body.digests.bytes)?;
     let change = Change::Create(body.value.0.into_values().collect());
@@ -161,20 +150,12 @@ async fn index(
 /// Anno: find documents, each with its best passage
 #[utoipa::path(post, path = "/anno/v1/semantic/search", tag = "facades", operation_id = "anno_semantic_search",
     responses((status = 200, description = "`results` with `id`, `content`, `score`, `metadata`", body = Value)))]
-async fn find(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Semantic>,
-) -> Result<Response, Problem> {
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(metering::demand());
+async fn find(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) -> HttpResult {
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     let compute = async |grant| {
         let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
         let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
-        let (admitted, found) =
-            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
         let hits = found
             .hits
             .iter()
@@ -196,19 +177,11 @@ async fn find(
 /// Anno: answer a question
 #[utoipa::path(post, path = "/anno/v1/semantic/rag", tag = "facades", operation_id = "anno_semantic_rag",
     responses((status = 200, description = "`answer`, `citations` and `summaries`", body = Value)))]
-async fn rag(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Rag>,
-) -> Result<Response, Problem> {
+async fn rag(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Rag>) -> HttpResult {
     let Rag { ask, least, levels } = body.value;
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(ask.demand(&caller)?);
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(ask.demand(&caller)?);
     let compute = async |grant| {
-        let (admitted, mut draft) =
-            ask.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, mut draft) = ask.retrieve(&app, &caller, grant, body.digests).await?;
         draft.found.hits.retain(|hit| hit.score >= least);
         let summaries = summaries(&draft.found.hits, &levels);
         let urls: BTreeMap<String, String> = draft.found.hits.iter().filter_map(url_of).collect();

@@ -6,9 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use api::search::{Citation, CitedAnswer};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
 use documents::{Granted, Named, stored_document};
@@ -21,12 +19,10 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, time};
-use web::records::internal;
+use web::query::{Consistency, FromQuery, Parameters, Query, time};
 use web::replies::IdempotentRequest;
 
 use self::listing::shown;
@@ -91,18 +87,11 @@ impl FromShape for Advice {
 /// APFA: answer a question
 #[utoipa::path(post, path = "/apfa/generate-advice", tag = "facades", operation_id = "apfa_advice",
     responses((status = 200, description = "`advice`, `sources`, `confidence_score` and timings", body = Value)))]
-async fn advice(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Advice>,
-) -> Result<Response, Problem> {
+async fn advice(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Advice>) -> HttpResult {
     let demand = body.value.0.demand(&caller)?;
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand);
     let compute = async |grant| {
-        let (admitted, draft) =
-            body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, draft) = body.value.0.retrieve(&app, &caller, grant, body.digests).await?;
         let answer = draft.finish(|_| {}).await;
         Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
     };
@@ -133,10 +122,9 @@ fn advice_of(answer: CitedAnswer) -> Value {
     params(("id" = String, Path, description = "The document")),
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
-    _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
@@ -150,12 +138,11 @@ async fn get(
     params(("id" = String, Path, description = "The document")),
     responses((status = 200, description = "The document without its text", body = Value)))]
 async fn status(
-    app: State<App>,
+    app: App,
     caller: Granted<DOCUMENTS_READ>,
     path: Named,
-    query: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
-    get(app, caller, path, query).await
+    get(app, caller, path).await
 }
 
 /// Query of the search for documents.
@@ -259,10 +246,10 @@ fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
     params(Query<SearchQuery>),
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
 async fn find(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(SearchQuery { search, offset, limit, least, created_ms }): Query<SearchQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let query = search.question.clone();
@@ -299,11 +286,11 @@ impl FromQuery for Similar {
     params(("id" = String, Path, description = "The document"), Query<Similar>),
     responses((status = 200, description = "`similar_documents` and `total_results`", body = Value)))]
 async fn similar(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Named,
     Query(Similar { limit, least }): Query<Similar>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
@@ -351,19 +338,11 @@ impl FromShape for Semantic {
 /// APFA: find documents by terms
 #[utoipa::path(post, path = "/apfa/documents/semantic-search", tag = "facades", operation_id = "apfa_semantic_search",
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
-async fn semantic(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Semantic>,
-) -> Result<Response, Problem> {
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(metering::demand());
+async fn semantic(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) -> HttpResult {
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     let compute = async |grant| {
         let Semantic(search, limit) = body.value;
-        let (admitted, found) =
-            search.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
         let mut results = results(&found.hits, 0.0);
         results.truncate(limit);
         let fields = json!({"total_results": results.len()});
@@ -376,9 +355,8 @@ async fn semantic(
 #[utoipa::path(get, path = "/apfa/admin/index/status", tag = "facades", operation_id = "apfa_index_status",
     responses((status = 200, description = "The active index, and all as in `/v1/indexes`", body = Value)))]
 async fn index_status(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
     let active = all.iter().find(|index| index.kind == "vector").cloned().unwrap_or_default();

@@ -5,7 +5,6 @@ use billing::payments::Order;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE};
 use web::error::Problem;
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 
 /// The name of a plan.
@@ -26,10 +25,9 @@ impl FromShape for Tier {
 pub(crate) async fn buy(
     app: &App,
     payer: &Caller<KEYS_WRITE>,
-    idempotency: &Idempotency,
     body: Json<Tier>,
 ) -> Result<(CommittedWrite, api::billing::Payment), Problem> {
-    let write = payer.idempotent_write(idempotency, body.digests);
+    let write = payer.idempotent_write(body.digests);
     let order = Order::of_plan(app, &body.value.0).await?;
     let order = order.ok_or_else(|| Problem::invalid("/tier", "is not a plan on offer"))?;
     let (written, payment) = order.place(app, payer, &write, StatusCode::OK).await?;

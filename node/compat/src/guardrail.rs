@@ -8,7 +8,6 @@ use protocol::models::Source;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::error::Problem;
-use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 use web::operations::{Guards, Operations, handler};
 
@@ -42,7 +41,6 @@ fn source(messages: &[Message], at: usize) -> Option<Source> {
 async fn screen(
     app: &App,
     caller: &Caller<SCAN>,
-    idempotency: &Idempotency,
     body: BodyDigests,
     texts: &[Screened<'_>],
 ) -> Result<(CommittedWrite, Vec<Finding>), Problem> {
@@ -50,7 +48,7 @@ async fn screen(
     let decoded: Vec<_> = texts.iter().map(|one| json_text::decoded(one.text)).collect();
     let both = texts.iter().zip(&decoded);
     let texts: Vec<_> = both.map(|(one, text)| Screened { source: one.source, text }).collect();
-    screening::screen(app, caller, idempotency, body, &texts).await
+    screening::screen(app, caller, body, &texts).await
 }
 
 /// Masks texts together, so that equal values get equal labels.

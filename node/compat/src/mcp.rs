@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use axum::Extension;
 use axum::body::{Body, to_bytes};
-use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
@@ -24,12 +23,10 @@ use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, Stream
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use web::app::App;
 use web::auth::{ANY, Caller};
-use web::error::{BODY_BYTES_MAX, Code, Problem};
+use web::error::{BODY_BYTES_MAX, Code, HttpResult, Problem};
 use web::foreign::ProtocolError;
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, HandlerExt as _, Operations, handler};
-use web::query::NoQuery;
 
 use self::tools::Tools;
 
@@ -46,7 +43,6 @@ const INSTRUCTIONS: &str = "Searches, answers from and changes the documents of 
 /// The tools of a node. They are made at the first message, because their routes need the node's state.
 type SharedTools = Arc<OnceLock<Arc<Tools>>>;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(serve).layer(Extension(SharedTools::default())), Guards::WRITE)
 }
@@ -78,15 +74,13 @@ impl FromShape for Message {
     responses((status = 200, description = "The reply, in JSON-RPC", body = serde_json::Value),
         (status = 202, description = "A notification has no reply")))]
 async fn serve(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
-    _: NoQuery,
     // The route of a tool gets the key with the other headers.
-    _: Idempotency,
     Extension(tools): Extension<SharedTools>,
     mut head: Parts,
     body: Json<Message>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     head.headers.insert(ACCEPT, ACCEPTED);
     let server = Server {
         tools: Arc::clone(tools.get_or_init(|| Arc::new(Tools::new(&app)))),
@@ -111,7 +105,7 @@ async fn serve(
 }
 
 /// Keeps an error in JSON-RPC, from which a client learns the revisions of the server. Any other becomes a problem.
-async fn checked(mut response: Response) -> Result<Response, Problem> {
+async fn checked(mut response: Response) -> HttpResult {
     let status = response.status();
     if status.is_success() {
         return Ok(response);

@@ -1,7 +1,6 @@
 //! The shapes of `OpenAI`'s API over encoders, the reranker, scans and answers.
 
 use axum::Json;
-use axum::extract::State;
 use protocol::documents::search::DEFAULT_ENCODER;
 use protocol::features::Feature;
 use protocol::models::{RERANKER, Task};
@@ -11,7 +10,6 @@ use web::app::App;
 use web::auth::{ANY, Caller};
 use web::error::Problem;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
 mod chat;
 mod embeddings;
@@ -60,11 +58,7 @@ impl OpenAiUsage {
 /// The model for chats, and the encoders and the reranker that the tenant may use
 #[utoipa::path(get, path = "/openai/v1/models", tag = "openai", operation_id = "openai_models",
     responses((status = 200, description = "The models", body = OpenAiModels)))]
-async fn models(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-) -> Result<Json<OpenAiModels>, Problem> {
+async fn models(app: App, caller: Caller<ANY>) -> Result<Json<OpenAiModels>, Problem> {
     let map = app.map()?;
     let mut names = vec![chat::MODEL];
     for name in map.models.models.keys() {

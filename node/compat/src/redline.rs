@@ -3,9 +3,8 @@
 
 use api::List;
 use api::documents::{DocumentVersion, RedlineResult, StoredDocument};
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{Redirect, Response};
+use axum::response::Redirect;
 use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::metering;
 use documents::search::occurrences::Find;
@@ -20,8 +19,7 @@ use serde_json::{Value, json};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::{Conditions, differs, tagged};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::{
@@ -32,7 +30,6 @@ const ALL: &str = "/redline/documents";
 const ONE: &str = "/redline/documents/{id}";
 const OFFSET_MAX: u64 = 5_000;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(root), Guards::OPEN)
@@ -149,24 +146,18 @@ async fn root(_: NoQuery) -> axum::Json<Value> {
 #[utoipa::path(post, path = ALL, tag = "facades", operation_id = "redline_create",
     responses((status = 201, description = "The document", body = StoredDocument)))]
 async fn create(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
     headers: HeaderMap,
-    idempotency: Idempotency,
     body: Json<Create>,
-) -> Result<Response, Problem> {
-    documents::store_new(&app, &caller, &headers, &idempotency, body).await
+) -> HttpResult {
+    documents::store_new(&app, &caller, &headers, body).await
 }
 
 /// Redlining: the ids of all documents
 #[utoipa::path(get, path = ALL, tag = "facades", operation_id = "redline_list",
     responses((status = 200, description = "At most 10,000 ids", body = Vec<String>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-) -> Result<axum::Json<Value>, Problem> {
+async fn list(app: App, caller: Caller<DOCUMENTS_READ>) -> Result<axum::Json<Value>, Problem> {
     let all = documents::all(&app, &caller).await?;
     Ok(axum::Json(all.iter().map(|document| document.id.to_string()).collect()))
 }
@@ -175,12 +166,7 @@ async fn list(
 #[utoipa::path(get, path = ONE, tag = "facades", operation_id = "redline_get",
     params(("id" = String, Path, description = "The document")),
     responses((status = 200, description = "The document", body = StoredDocument)))]
-async fn get(
-    State(app): State<App>,
-    Granted(caller): Granted<DOCUMENTS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn get(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named) -> HttpResult {
     let parts = Parts { text: true, version: None };
     let consistency = Consistency::Linearizable;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -192,16 +178,14 @@ async fn get(
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "`message`", body = Value)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
     let body = json!({"message": format!("Document {id} deleted successfully")});
-    documents::remove(&app, &caller, id, &conditions, &idempotency, &body).await
+    documents::remove(&app, &caller, id, &conditions, &body).await
 }
 
 /// Redlining: the log of changes of a document
@@ -209,11 +193,11 @@ async fn delete(
     params(("id" = String, Path, description = "The document"), Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<DocumentVersion>)))]
 async fn changes(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     documents::history::version_page(&app, &caller, path, read).await
 }
 
@@ -222,15 +206,13 @@ async fn changes(
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn append(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<NewText>,
-) -> Result<Response, Problem> {
-    let call = Call { app, caller, idempotency, body: body.digests };
+) -> HttpResult {
+    let call = Call { app, caller, body: body.digests };
     call.one(path, &conditions, vec![(Place::End, body.value.0)], "Text appended successfully")
         .await
 }
@@ -240,15 +222,13 @@ async fn append(
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "`id`, `version`, `etag`, `message`", body = Value)))]
 async fn change(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Changes>,
-) -> Result<Response, Problem> {
-    let call = Call { app, caller, idempotency, body: body.digests };
+) -> HttpResult {
+    let call = Call { app, caller, body: body.digests };
     call.one(path, &conditions, native::placed(body.value.0, "")?, "Changes applied").await
 }
 
@@ -256,16 +236,10 @@ async fn change(
 #[utoipa::path(patch, path = "/redline/documents/redline/range", tag = "facades", operation_id = "redline_by_range",
     request_body = Ranges,
     responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
-async fn by_range(
-    State(app): State<App>,
-    redliner: Redliner,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Result<Json<Ranges>, Problem>,
-) -> Result<Response, Problem> {
+async fn by_range(app: App, redliner: Redliner, body: Result<Json<Ranges>, Problem>) -> HttpResult {
     let body = redliner.or_missing_scope(body)?;
     let Redliner(caller) = redliner;
-    Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
+    Call { app, caller, body: body.digests }.many(body.value.0).await
 }
 
 /// Redlining: replace quoted texts
@@ -273,27 +247,24 @@ async fn by_range(
     request_body = Targets,
     responses((status = 200, description = "`documents` and `skipped`", body = Value)))]
 async fn by_target(
-    State(app): State<App>,
+    app: App,
     redliner: Redliner,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Result<Json<Targets>, Problem>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let body = redliner.or_missing_scope(body)?;
     let Redliner(caller) = redliner;
-    Call { app, caller, idempotency, body: body.digests }.many(body.value.0).await
+    Call { app, caller, body: body.digests }.many(body.value.0).await
 }
 
 /// A request that changes texts.
 struct Call {
     app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    idempotency: Idempotency,
     body: BodyDigests,
 }
 
 impl Call {
-    async fn many(&self, documents: Vec<Redline>) -> Result<Response, Problem> {
+    async fn many(&self, documents: Vec<Redline>) -> HttpResult {
         let (written, results) = self.commit(documents, OnRefusal::Report).await?;
         let mut done = Vec::new();
         let mut skipped = Vec::new();
@@ -314,7 +285,7 @@ impl Call {
         conditions: &Conditions,
         changes: Vec<(Place, String)>,
         message: &str,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let id = key(path)?;
         let if_version = required_version(&self.app, &self.caller, id, conditions).await?;
         let only = Redline { id: id.to_string(), if_version, changes };
@@ -339,7 +310,7 @@ impl Call {
         on_refusal: OnRefusal,
     ) -> Result<(CommittedWrite, Vec<RedlineResult>), Problem> {
         self.caller.check_size(documents.len(), self.body.bytes)?;
-        let write = self.caller.idempotent_write(&self.idempotency, self.body);
+        let write = self.caller.idempotent_write(self.body);
         let change = Change::Redline {
             documents,
             unit: Unit::Char,
@@ -377,7 +348,7 @@ impl FromQuery for Window {
     params(Query<Window>),
     responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
 async fn search_all(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -389,7 +360,7 @@ async fn search_all(
     params(("id" = String, Path, description = "The document"), Query<Window>),
     responses((status = 200, description = "`results` with `document_id`, `context`, `position`", body = Value)))]
 async fn search_one(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(window): Query<Window>,

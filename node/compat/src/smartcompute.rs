@@ -7,9 +7,8 @@ use analyses::sources::{FINDING, Kind, combined};
 use analyses::{Analyze, Method, Optimize, Preferences, StoredAnalysis, Tuning, data};
 use api::analyses::Analysis;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use jiff::tz::Offset;
 use protocol::Time;
 use protocol::features::Feature;
@@ -21,12 +20,10 @@ use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::{Keyed, Segments};
 use web::reads::{self, JobRange};
 
 mod payments;
@@ -45,9 +42,6 @@ const PRIORITIES: [(&str, Priority); 4] = [
 /// Open jobs that the status of the queue counts.
 const JOBS_MAX: u32 = 1000;
 
-type Named = Result<Segments<(String,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     probes::operations()
         .merge(payments::operations())
@@ -144,14 +138,12 @@ fn preferences(object: &Object<'_, '_>, data: &[(String, Value)]) -> Option<Pref
     operation_id = "smartcompute_analyze",
     responses((status = 200, description = "`request_id`, `status` and `message`", body = Value)))]
 async fn analyze(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
     Extension(context): Extension<Arc<Context>>,
-    idempotency: Idempotency,
     body: Json<Request>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Request { id, work, ignored } = body.value;
     ignored.iter().for_each(|name| context.note_ignored(&format!("/data/{name}")));
     let key = key(&id).map_err(|error| Problem::invalid("/id", error.to_string()))?;
@@ -170,14 +162,8 @@ async fn analyze(
 #[utoipa::path(get, path = "/smartcompute/status/{id}", tag = "facades",
     operation_id = "smartcompute_status",
     params(("id" = String, Path, description = "The request")),
-    responses((status = 200, description = "The request with its `result`", body = Value),
-        (status = 404, response = ProblemResponse)))]
-async fn status(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The request with its `result`", body = Value)))]
+async fn status(app: App, caller: Caller<JOBS_READ>, path: Keyed<String>) -> HttpResult {
     let Segments((id,)) = path?;
     let found = app.find(caller.tenant, key(&id).map_err(|_| Problem::not_found())?).await?;
     let (StoredAnalysis { analysis, processing_ms, tuning, .. }, _) =
@@ -219,11 +205,7 @@ fn recommendation(Tuning { method, is_thorough, is_reranked }: Tuning) -> Value 
 #[utoipa::path(get, path = "/smartcompute/queue/status", tag = "facades",
     operation_id = "smartcompute_queue",
     responses((status = 200, description = "`queue_size`, `processing_jobs` and `next_jobs`", body = Value)))]
-async fn queue(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn queue(app: App, caller: Caller<JOBS_READ>) -> HttpResult {
     app.check_protocol(ProtocolRange::WORKLOADS)?;
     let range = JobRange { tenant: caller.tenant, after: None, limit: JOBS_MAX, ascending: false };
     let filter = Filter { statuses: vec![Status::Queued, Status::Running], ..Filter::default() };
@@ -243,16 +225,9 @@ async fn queue(
 #[utoipa::path(delete, path = "/smartcompute/jobs/{id}", tag = "facades",
     operation_id = "smartcompute_delete",
     params(("id" = String, Path, description = "The request")),
-    responses((status = 200, description = "A `message`", body = Value),
-        (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    responses((status = 200, description = "A `message`", body = Value)))]
+async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Keyed<String>) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((id,)) = path?;
     let record = RecordId::of::<StoredAnalysis>(key(&id).map_err(|_| Problem::not_found())?);
     let checks = vec![(record.clone(), Check::Exists)];

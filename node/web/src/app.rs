@@ -40,6 +40,17 @@ pub struct App {
     parts: Arc<dyn Borrow<Parts> + Send + Sync>,
 }
 
+impl axum::extract::FromRequestParts<Self> for App {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(
+        _: &mut axum::http::request::Parts,
+        app: &Self,
+    ) -> Result<Self, Self::Rejection> {
+        Ok(app.clone())
+    }
+}
+
 /// The parts of the node that handlers use.
 #[derive(Debug)]
 pub struct Parts {

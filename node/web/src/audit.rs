@@ -17,9 +17,8 @@ use raft::boxed;
 
 use crate::app::App;
 use crate::context::Context;
-use crate::error::{Code, Problem};
+use crate::error::{Code, Problem, internal};
 use crate::query::Consistency;
-use crate::records::internal;
 
 impl App {
     /// Whether reads of a document are recorded.

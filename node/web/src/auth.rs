@@ -1,5 +1,6 @@
 //! Authentication and authorization: extractors that a handler names first, so that the credential is checked
-//! before query, headers and body.
+//! before query, headers and body. [`Caller`] and [`Operator`] then read the Idempotency-Key, and refuse a query if the
+//! operation describes no parameter.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use crate::app::App;
 use crate::context::{CallerIdentity, Context};
 use crate::error::{Code, Problem};
 use crate::headers::{self, Credential, X_TENANT_ID};
-use crate::idempotency::{Idempotency, IdempotencyScope, IdempotentWrite, OPERATOR};
+use crate::idempotency::{IdempotencyKey, IdempotencyScope, IdempotentWrite, OPERATOR};
 use crate::json::BodyDigests;
 use crate::operations::Guards;
 
@@ -165,6 +166,7 @@ impl FromRequestParts<App> for Principal {
 pub struct Caller<const S: u8> {
     pub tenant: TenantId,
     pub principal: Principal,
+    pub idempotency_key: IdempotencyKey,
     pub(crate) context: Arc<Context>,
 }
 
@@ -172,7 +174,8 @@ impl<const S: u8> Caller<S> {
     /// The same caller, for a handler that has checked something else in place of the scope `T`.
     #[must_use]
     pub fn standing_for<const T: u8>(self) -> Caller<T> {
-        Caller { tenant: self.tenant, principal: self.principal, context: self.context }
+        let Self { tenant, principal, idempotency_key, context } = self;
+        Caller { tenant, principal, idempotency_key, context }
     }
 
     /// See [`Principal::metered_key`].
@@ -222,12 +225,7 @@ impl<const S: u8> Caller<S> {
 
     /// The Idempotency-Key of the caller. That of an API key is scoped to the tenant, a user's to the user and an
     /// operator's to the cluster, because a repeated response may contain what only its first caller may read.
-    pub fn idempotent_write(
-        &self,
-        idempotency: &Idempotency,
-        body: BodyDigests,
-    ) -> IdempotentWrite {
-        let note = idempotency.request_info(body);
+    pub fn idempotent_write(&self, body: BodyDigests) -> IdempotentWrite {
         let scope = match &self.principal {
             Principal::ApiKey(_) => IdempotencyScope::Tenant(self.tenant),
             Principal::User(token) => {
@@ -235,7 +233,7 @@ impl<const S: u8> Caller<S> {
             }
             Principal::Operator(_) => IdempotencyScope::Operators(Some(self.tenant)),
         };
-        IdempotentWrite::new(scope, idempotency, body, note)
+        IdempotentWrite::new(scope, &self.idempotency_key, body, &self.context)
     }
 }
 
@@ -249,27 +247,33 @@ impl<const S: u8> FromRequestParts<App> for Caller<S> {
             Principal::identify(parts, app, &|| tenant().unwrap_or(TenantId::CLUSTER)).await?;
         let guards = Guards::of_request(parts)?;
         admit::<S>(&principal, guards)?;
-        let context = context_of(parts)?;
-        let Some(key) = principal.metered_key() else {
-            return Ok(Self { tenant: tenant()?, principal, context });
+        let tenant = match principal.metered_key() {
+            None => tenant()?,
+            Some(_) if named.clone()?.is_some() => {
+                return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
+            }
+            Some(key) => {
+                crate::closed::check(Some(key), guards.features()).and(Ok(key.tenant.id))?
+            }
         };
-        if named?.is_some() {
-            return Err(headers::mistake(&X_TENANT_ID, "is for operators only"));
-        }
-        crate::closed::check(Some(key), guards.features())?;
-        Ok(Self { tenant: key.tenant.id, principal, context })
+        guards.check_query(parts)?;
+        let idempotency_key = IdempotencyKey::of_request(parts)?;
+        Ok(Self { tenant, principal, idempotency_key, context: context_of(parts)? })
     }
 }
 
 /// An operator, on a route that tenants cannot use.
-#[derive(Debug, Clone, Copy)]
-pub struct Operator;
+#[derive(Debug)]
+pub struct Operator {
+    pub idempotency_key: IdempotencyKey,
+    context: Arc<Context>,
+}
 
 impl Operator {
     /// The operator's Idempotency-Key, scoped to the cluster.
-    pub fn idempotent_write(self, idempotency: &Idempotency, body: BodyDigests) -> IdempotentWrite {
-        let note = idempotency.request_info(body);
-        IdempotentWrite::new(IdempotencyScope::Operators(None), idempotency, body, note)
+    pub fn idempotent_write(&self, body: BodyDigests) -> IdempotentWrite {
+        let scope = IdempotencyScope::Operators(None);
+        IdempotentWrite::new(scope, &self.idempotency_key, body, &self.context)
     }
 }
 
@@ -277,10 +281,14 @@ impl FromRequestParts<App> for Operator {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        match Principal::from_request_parts(parts, app).await? {
-            Principal::Operator(_) => Ok(Self),
-            Principal::ApiKey(_) | Principal::User(_) => Err(Problem::scope_missing("operator")),
-        }
+        let Principal::Operator(_) = Principal::from_request_parts(parts, app).await? else {
+            return Err(Problem::scope_missing("operator"));
+        };
+        Guards::of_request(parts)?.check_query(parts)?;
+        Ok(Self {
+            idempotency_key: IdempotencyKey::of_request(parts)?,
+            context: context_of(parts)?,
+        })
     }
 }
 
@@ -301,7 +309,8 @@ impl RequestHead {
     ) -> Result<Caller<S>, Problem> {
         let principal = self.principal(app).await?;
         admit::<S>(&principal, self.guards)?;
-        Ok(Caller { tenant, principal, context: Arc::clone(&self.context) })
+        let idempotency_key = IdempotencyKey::default();
+        Ok(Caller { tenant, principal, idempotency_key, context: Arc::clone(&self.context) })
     }
 
     #[boxed]

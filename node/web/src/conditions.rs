@@ -13,7 +13,7 @@ use axum::response::Response;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 
-use crate::error::{Code, Problem};
+use crate::error::{Code, HttpResult, Problem};
 use crate::headers;
 use crate::openapi::header;
 
@@ -85,7 +85,7 @@ impl Conditions {
     }
 
     /// The response to a read of a resource in this version: 412, 304, or the resource with its tag.
-    pub fn select(&self, response: Response, version: u64) -> Result<Response, Problem> {
+    pub fn select(&self, response: Response, version: u64) -> HttpResult {
         if !self.if_match_holds(version) {
             return Err(Problem::new(Code::PreconditionFailed).detail(differs(version)));
         }

@@ -13,11 +13,10 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::app::{App, CommittedWrite, Proposed};
-use crate::error::{Code, Outcome, Problem};
+use crate::error::{Code, Outcome, Problem, internal};
 use crate::idempotency::IdempotentWrite;
 use crate::optimistic::{ATTEMPTS_MAX, contended};
 use crate::reads;
-use crate::records::internal;
 
 /// How long a change with an unknown outcome keeps its claim. It is far beyond the deadline of a proposal.
 const PENDING_MS: u64 = 60_000;

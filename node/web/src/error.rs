@@ -6,10 +6,10 @@
 
 mod blobs;
 mod code;
+mod limited;
 mod scopes;
 
 pub use api::error::{InvalidField, Outcome};
-use api::limits::unit_parameter;
 use api::whoami::TenantOfKey;
 use axum::body::Body;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
@@ -21,8 +21,8 @@ use protocol::limits::Policy;
 
 pub use self::blobs::unstored;
 pub use self::code::{Code, Meaning};
+pub use self::limited::Limited;
 use crate::foreign::Interface;
-use crate::limit_headers::Tightest;
 use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, Served};
 
 /// Media type of every error.
@@ -36,6 +36,19 @@ const RETRY_AFTER_MS_DEFAULT: u64 = 1000;
 const DETAIL_CHARS_MAX: usize = 300;
 const POINTER_CHARS_MAX: usize = 120;
 const INSTANCE_CHARS_MAX: usize = 256;
+
+/// An internal error for a bug. Logs the source location and the type of the cause, but not its text, which may quote
+/// data of a tenant.
+#[track_caller]
+pub fn internal<E>(_: E) -> Problem {
+    let at = std::panic::Location::caller();
+    let cause = std::any::type_name::<E>();
+    tracing::error!(%at, cause, "unexpected value in a request handler");
+    Problem::new(Code::Internal)
+}
+
+/// The result of a handler.
+pub type HttpResult = Result<Response, Problem>;
 
 /// A failure on its way to the client.
 #[derive(Debug, Clone)]
@@ -71,39 +84,6 @@ struct More {
     served: Option<Served>,
     close: bool,
     report: Option<serde_json::Value>,
-}
-
-/// What a 429 says about the limit that was reached.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limited {
-    /// Name of the policy, e.g. `per_month`.
-    pub policy: String,
-    /// The limit itself.
-    pub limit: u64,
-    /// What remains of the limit.
-    pub remaining: u64,
-    /// Seconds until the limit is full again.
-    pub reset_s: u64,
-    /// Milliseconds after which the request is admitted, if no other comes in between.
-    pub retry_after_ms: u64,
-}
-
-impl Limited {
-    fn announce(&self, headers: &mut HeaderMap) {
-        let Self { policy, limit, remaining, retry_after_ms, .. } = self;
-        let limit = *limit;
-        let remaining = *remaining;
-        let reset_s = retry_after_ms.div_ceil(1000);
-        let window = match policy.as_str() {
-            "rate" | "key_rate" | "user_rate" => ";w=1",
-            "per_minute" => ";w=60",
-            "per_day" => ";w=86400",
-            _ => "",
-        };
-        let unit = unit_parameter(Policy::of_name(policy));
-        let policies = format!("\"{policy}\";q={limit}{unit}{window}");
-        Tightest { policy, limit, remaining, reset_s }.insert(headers, &policies);
-    }
 }
 
 impl Problem {

@@ -5,8 +5,7 @@ use protocol::keys::{ApiKey, KeyOverrides, NewKey, RANDOM_BYTES, Scopes};
 use protocol::{Name, TenantId};
 
 use crate::app::App;
-use crate::error::Problem;
-use crate::records::internal;
+use crate::error::{Problem, internal};
 
 /// A new key with every scope.
 #[derive(Debug)]

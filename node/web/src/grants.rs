@@ -15,10 +15,9 @@ use raft::boxed;
 use crate::app::App;
 use crate::auth::Caller;
 use crate::context::Context;
-use crate::error::{Code, Problem};
+use crate::error::{Code, Problem, internal};
 use crate::query::Consistency;
 use crate::quoted::Quoted;
-use crate::records::internal;
 
 const LOOKUPS_AT_ONCE: usize = 16;
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use actors::indexes::{SearchResponse, row_text};
 use api::List;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use protocol::TenantId;
 use protocol::documents::search::{History, HistoryQuery, Request};
@@ -15,7 +15,7 @@ use search::rows::{BLOCK_ROWS, Position};
 use serde::Serialize;
 
 use crate::app::App;
-use crate::error::Problem;
+use crate::error::{HttpResult, Problem};
 use crate::query::{Consistency, Order, Page, Parameters};
 use crate::reads::{self, Fetched};
 
@@ -71,7 +71,7 @@ impl Listing<'_> {
         &self,
         route: &str,
         read: impl Fn(Option<Position>) -> F,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let page = self.page;
         let cursors = self.app.cursors()?;
         let scope = self.tenant.to_string();

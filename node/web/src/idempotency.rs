@@ -1,7 +1,5 @@
 //! Idempotency-Keys of requests, and the writes that they make idempotent.
 
-use std::sync::Arc;
-
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
@@ -11,7 +9,7 @@ use protocol::people::UserId;
 use protocol::{Digest, TenantId};
 
 use crate::context::Context;
-use crate::error::{Code, Problem};
+use crate::error::Problem;
 use crate::headers;
 use crate::json::BodyDigests;
 
@@ -40,13 +38,13 @@ pub enum IdempotencyScope {
 
 impl IdempotentWrite {
     /// A repeated request is recognized by its method, path, query and parsed body.
-    pub fn new(
+    pub(crate) fn new(
         scope: IdempotencyScope,
-        idempotency: &Idempotency,
+        key: &IdempotencyKey,
         body: BodyDigests,
-        request_info: RequestInfo,
+        context: &Context,
     ) -> Self {
-        let fingerprint = idempotency.line().map(|line| {
+        let fingerprint = key.line().map(|line| {
             let mut hasher = Blake3::default();
             hasher.update(line);
             if let IdempotencyScope::Operators(Some(named)) = scope {
@@ -56,7 +54,12 @@ impl IdempotentWrite {
             hasher.finish()
         });
         let fingerprint = fingerprint.unwrap_or(Digest([0; 32]));
-        Self { key: idempotency.key().map(str::to_owned), scope, fingerprint, request_info }
+        let caller = context.caller();
+        let actor = caller.map_or_else(|| OPERATOR.to_owned(), |caller| caller.actor.clone());
+        let api_key = caller.and_then(|caller| caller.key);
+        let request_info =
+            context.request_info(actor, api_key, Digest(body.sha256), StatusCode::OK);
+        Self { key: key.get().map(str::to_owned), scope, fingerprint, request_info }
     }
 
     /// A write that no request has asked for. Its key must be one that no client can send.
@@ -86,43 +89,36 @@ impl IdempotentWrite {
     }
 }
 
-/// The Idempotency-Key of a request, and the request line that a repeated request must match.
-#[derive(Debug, Clone)]
-pub struct Idempotency {
-    /// The key, and method, path and query.
-    key: Option<(String, String)>,
-    context: Arc<Context>,
-}
+/// The Idempotency-Key of a write, with the method, path and query that a repeated request must match.
+#[derive(Debug, Clone, Default)]
+pub struct IdempotencyKey(Option<(String, String)>);
 
-impl Idempotency {
+impl IdempotencyKey {
+    pub(crate) fn of_request(parts: &Parts) -> Result<Self, Problem> {
+        if parts.method.is_safe() {
+            return Ok(Self(None));
+        }
+        let key = headers::idempotency_key(&parts.headers)?;
+        Ok(Self(key.map(|key| (key, format!("{} {}", parts.method, parts.uri)))))
+    }
+
     /// The key, if one was sent.
-    pub fn key(&self) -> Option<&str> {
-        self.key.as_ref().map(|(key, _)| key.as_str())
+    pub fn get(&self) -> Option<&str> {
+        self.0.as_ref().map(|(key, _)| key.as_str())
     }
 
     /// Method, path and query of a request with a key.
     pub fn line(&self) -> Option<&str> {
-        self.key.as_ref().map(|(_, line)| line.as_str())
-    }
-
-    /// The request as the audit records it, before its result is known.
-    pub(crate) fn request_info(&self, body: BodyDigests) -> RequestInfo {
-        let caller = self.context.caller();
-        let actor = caller.map_or_else(|| OPERATOR.to_owned(), |caller| caller.actor.clone());
-        let key = caller.and_then(|caller| caller.key);
-        self.context.request_info(actor, key, Digest(body.sha256), StatusCode::OK)
+        self.0.as_ref().map(|(_, line)| line.as_str())
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Idempotency {
+/// For an operation without a [`Caller`](crate::auth::Caller): refuses a malformed key.
+impl<S: Sync> FromRequestParts<S> for IdempotencyKey {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let key = headers::idempotency_key(&parts.headers)?;
-        let key = key.map(|key| (key, format!("{} {}", parts.method, parts.uri)));
-        // The context layer around all routes sets it.
-        let context = parts.extensions.get::<Arc<Context>>().cloned();
-        Ok(Self { key, context: context.ok_or_else(|| Problem::new(Code::Internal))? })
+        Self::of_request(parts)
     }
 }
 

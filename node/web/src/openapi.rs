@@ -27,7 +27,7 @@ use crate::query::NoQuery;
 /// Path of the document.
 pub const PATH: &str = "/openapi.json";
 
-/// The response of every problem, for the annotations of handlers: `(status = 404, response = ProblemResponse)`.
+/// The response of every problem, for the annotations of handlers: `(status = 409, response = ProblemResponse)`.
 #[derive(Debug)]
 pub struct ProblemResponse;
 
@@ -110,18 +110,31 @@ pub(crate) fn operations_mut(
     all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
 }
 
+pub(crate) fn has_parameter(operation: &Operation, is_it: impl Fn(&Parameter) -> bool) -> bool {
+    operation.parameters.iter().flatten().any(|it| matches!(it, RefOr::T(it) if is_it(it)))
+}
+
 /// Completes the bodies and the responses of every operation. A response is added only if the handler does not
 /// describe that status itself.
 pub fn document(mut openapi: OpenApi, interfaces: &'static [Interface]) -> OpenApi {
     let mut components = openapi.components.take().unwrap_or_default();
     for (path, item) in &mut openapi.paths.paths {
-        for (_, operation) in operations_mut(item) {
+        for (method, operation) in operations_mut(item) {
             settle_body(operation, &components);
             if Interface::of(interfaces, path).is_some() {
                 describe_as_lenient(operation);
             }
             let shared = RefOr::Ref(Ref::from_response_name("Problem"));
+            let is_cached =
+                method == Method::GET && has_parameter(operation, |it| it.name == "If-None-Match");
             let responses = &mut operation.responses.responses;
+            if is_cached {
+                let unchanged = Response::new("It has an entity tag of `If-None-Match`");
+                responses.entry("304".to_owned()).or_insert(unchanged.into());
+            }
+            if path.contains('{') {
+                responses.entry("404".to_owned()).or_insert(shared.clone());
+            }
             responses.entry("default".to_owned()).or_insert(shared);
         }
     }

@@ -10,7 +10,7 @@ use axum::{Extension, Router};
 use protocol::features::{Feature, Features};
 use protocol::operators::Right;
 use utoipa::openapi::OpenApi;
-use utoipa::openapi::path::Operation;
+use utoipa::openapi::path::{Operation, ParameterIn};
 /// Adds a layer to a [`handler!`].
 pub use utoipa_axum::router::UtoipaMethodRouterExt as HandlerExt;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
@@ -20,6 +20,7 @@ pub use utoipa_axum::routes as handler;
 use crate::app::App;
 use crate::error::{Code, Problem};
 use crate::openapi;
+use crate::query::NoQuery;
 
 /// Extension of the API document that names the right which an operator key needs.
 const OPERATOR_RIGHT: &str = "x-operator-right";
@@ -34,6 +35,8 @@ pub struct Guards {
     closed_by: &'static [Feature],
     pub(crate) admits_suspended: bool,
     pub(crate) needs_majority: bool,
+    /// The description names parameters of the query, so the handler reads it.
+    has_query: bool,
 }
 
 /// The kind of caller that an operation admits.
@@ -85,12 +88,24 @@ impl Guards {
     }
 
     const fn of(callers: Callers, right: Right) -> Self {
-        Self { callers, right, closed_by: &[], admits_suspended: false, needs_majority: true }
+        Self {
+            callers,
+            right,
+            closed_by: &[],
+            admits_suspended: false,
+            needs_majority: true,
+            has_query: false,
+        }
     }
 
     /// The guards of the operation that a request has reached.
     pub(crate) fn of_request(request: &Parts) -> Result<Self, Problem> {
         request.extensions.get().copied().ok_or_else(|| Code::Internal.into())
+    }
+
+    /// Refuses the parameters of a request whose operation has none.
+    pub(crate) fn check_query(self, request: &Parts) -> Result<(), Problem> {
+        if self.has_query { Ok(()) } else { NoQuery::of_request(request).map(drop) }
     }
 
     pub(crate) fn features(self) -> Features {
@@ -137,9 +152,11 @@ impl<S: Clone + Send + Sync + 'static> Operations<S> {
 
     /// Adds the operation of a [`handler!`].
     #[must_use]
-    pub fn with(self, handler: UtoipaMethodRouter<S>, guards: Guards) -> Self {
+    pub fn with(self, handler: UtoipaMethodRouter<S>, mut guards: Guards) -> Self {
         let (schemas, mut described, handler) = handler;
         for (method, operation) in described.paths.values_mut().flat_map(openapi::operations_mut) {
+            guards.has_query |=
+                openapi::has_parameter(operation, |it| it.parameter_in == ParameterIn::Query);
             guards.describe(&method, operation);
         }
         Self(self.0.routes((schemas, described, handler.layer(Extension(guards)))))

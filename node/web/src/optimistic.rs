@@ -6,7 +6,6 @@ use std::time::Duration;
 use actors::key_cache::SlotGuard;
 use api::records::{Resource, Versioned};
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::records::{Admission, Check, Collection, RecordId, RecordKey, Transaction};
 use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId};
@@ -16,10 +15,9 @@ use serde::de::DeserializeOwned;
 
 use crate::app::{App, CommittedWrite};
 use crate::auth::Caller;
-use crate::error::{Code, Outcome, Problem};
+use crate::error::{Code, HttpResult, Outcome, Problem, internal};
 use crate::idempotency::IdempotentWrite;
 use crate::query::Consistency;
-use crate::records::internal;
 
 pub const ATTEMPTS_MAX: u64 = 40;
 
@@ -54,7 +52,7 @@ impl App {
         write: &IdempotentWrite,
         cost: Cost,
         change: impl Fn(&mut R),
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let (written, shown) = self.commit_change(caller, key, write, cost, change).await?;
         Ok(written.respond(StatusCode::OK, &shown))
     }

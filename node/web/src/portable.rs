@@ -15,9 +15,8 @@ use raft::boxed;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::app::App;
-use crate::error::Problem;
+use crate::error::{Problem, internal};
 use crate::grants::Viewpoint;
-use crate::records::internal;
 
 /// The clock of another cluster may be so far ahead.
 const SKEW_MS: u64 = 86_400_000;

@@ -1,8 +1,8 @@
 //! Extractors for the URL of a request: [`Query<T>`] parses the query string strictly, [`Page`] has the pagination
 //! parameters, and [`Segments`] parses path variables. A route declares its parameters by implementing [`FromQuery`].
 //!
-//! Unknown, repeated and malformed parameters are listed in one 400 response, as `?name`. A GET route without
-//! parameters takes [`NoQuery`], so that misspelt parameters are reported there, too.
+//! Unknown, repeated and malformed parameters are listed in one 400 response, as `?name`. An open route without
+//! parameters takes [`NoQuery`]; on other routes, the extractor of the caller does that check.
 //!
 //! The same [`FromQuery`] code generates the parameters in `/openapi.json`: `params(Query<Page>)`.
 
@@ -58,6 +58,12 @@ impl<S: Sync, T: FromQuery> FromRequestParts<S> for Query<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
+        Self::of_request(parts)
+    }
+}
+
+impl<T: FromQuery> Query<T> {
+    pub(crate) fn of_request(parts: &Parts) -> Result<Self, Problem> {
         let mut parameters = Parameters::split(parts.uri.query().unwrap_or_default());
         let value = T::from_query(&mut parameters);
         let context = parts.extensions.get::<Arc<Context>>();

@@ -5,7 +5,7 @@ use actors::key_cache::SlotGuard;
 use api::List;
 use api::records::Resource;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use axum::{Extension, Json};
 use protocol::records::{
     self, Admission, Check, IndexEntry, Record, RecordId, RecordKey, Transaction, Write,
@@ -18,7 +18,7 @@ use serde::Serialize;
 use crate::app::{App, CommittedWrite};
 use crate::auth::Caller;
 use crate::conditions::{Conditions, tagged};
-use crate::error::{Code, Problem};
+use crate::error::{Code, HttpResult, Problem, internal};
 use crate::idempotency::IdempotentWrite;
 use crate::query::{Consistency, Order, Page, Read};
 use crate::reads::{self, Fetched};
@@ -45,7 +45,7 @@ impl App {
         key: RecordKey,
         consistency: Consistency,
         conditions: &Conditions,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let (record, served) = self.record(tenant, RecordId::of::<R>(key), consistency).await?;
         let shown = record.value::<R>().map_err(internal)?.show(record.version().into());
         conditions.select((Extension(served), Json(shown)).into_response(), record.version)
@@ -57,7 +57,7 @@ impl App {
         tenant: TenantId,
         index: Option<IndexEntry>,
         page: Read<Page>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let show =
             |_, record: Record| Some(record.value::<R>().ok()?.show(record.version().into()));
         self.record_page(tenant, (Some(R::NAME), index), page, show).await
@@ -101,7 +101,7 @@ impl App {
         value: R,
         conditions: &Conditions,
         request: &IdempotentWrite,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let checks = self.checks(caller.tenant, RecordId::of::<R>(value.key()), conditions).await?;
         let writes = vec![Write::put(&value).map_err(internal)?];
         let written = self.transact(caller, checks, writes, request).await?;
@@ -117,7 +117,7 @@ impl App {
         id: RecordId,
         conditions: &Conditions,
         request: &IdempotentWrite,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let mut checks = vec![(id.clone(), Check::Exists)];
         checks.extend(self.checks(caller.tenant, id.clone(), conditions).await?);
         let deleted = api::records::DeletedRecord { id: id.key.to_string(), deleted: true };
@@ -183,7 +183,7 @@ impl App {
         (collection, index): (Option<&'static str>, Option<IndexEntry>),
         Read { query: page, consistency }: Read<Page>,
         show: impl Fn(RecordId, Record) -> Option<T>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         self.check_protocol(ProtocolRange::RECORDS)?;
         let cursors = self.cursors()?;
         let scope = tenant.to_string();
@@ -204,14 +204,4 @@ impl App {
         let shown = shown.collect::<Option<_>>().ok_or(Code::Internal)?;
         Ok((Extension(served), Json(List::new(shown, next))).into_response())
     }
-}
-
-/// An internal error for a bug. Logs the source location and the type of the cause, but not its text, which may quote
-/// data of a tenant.
-#[track_caller]
-pub fn internal<E>(_: E) -> Problem {
-    let at = std::panic::Location::caller();
-    let cause = std::any::type_name::<E>();
-    tracing::error!(%at, cause, "unexpected value in a request handler");
-    Problem::new(Code::Internal)
 }

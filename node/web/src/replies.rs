@@ -28,13 +28,11 @@ use tracing::warn;
 use crate::admission::Admitted;
 use crate::app::{App, CommittedWrite, refused};
 use crate::auth::Caller;
-use crate::error::{Code, Problem};
+use crate::error::{Code, HttpResult, Problem, internal};
 use crate::grants::user_key;
-use crate::idempotency::Idempotency;
 use crate::json::BodyDigests;
 use crate::query::Consistency;
 use crate::quoted::Quoted;
-use crate::records::internal;
 use crate::served::IDEMPOTENT_REPLAYED;
 use crate::sweep::{Sweep, deletion_of};
 
@@ -82,7 +80,6 @@ impl Collection for KeptReply {
 pub struct IdempotentRequest<'a, const S: u8> {
     app: &'a App,
     caller: &'a Caller<S>,
-    idempotency: &'a Idempotency,
     body: BodyDigests,
     demand: Demand,
     status: StatusCode,
@@ -110,22 +107,9 @@ pub struct ReplySlot {
 
 impl<'a, const S: u8> IdempotentRequest<'a, S> {
     /// A request without units or content, whose success is a 200 with JSON.
-    pub fn new(
-        app: &'a App,
-        caller: &'a Caller<S>,
-        idempotency: &'a Idempotency,
-        body: BodyDigests,
-    ) -> Self {
+    pub fn new(app: &'a App, caller: &'a Caller<S>, body: BodyDigests) -> Self {
         let demand = Demand::default();
-        Self {
-            app,
-            caller,
-            idempotency,
-            body,
-            demand,
-            status: StatusCode::OK,
-            media_type: "application/json",
-        }
+        Self { app, caller, body, demand, status: StatusCode::OK, media_type: "application/json" }
     }
 
     pub fn demand(self, demand: Demand) -> Self {
@@ -142,10 +126,10 @@ impl<'a, const S: u8> IdempotentRequest<'a, S> {
 
     /// Admits the request and runs `compute`, which charges it and returns its response. A [`RecordId`] in the
     /// extensions of the response names its source, with which the kept response is deleted.
-    pub async fn respond<F: Future<Output = Result<Response, Problem>>>(
+    pub async fn respond<F: Future<Output = HttpResult>>(
         self,
         compute: impl FnOnce(Grant) -> F,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let Self { app, status, media_type, .. } = self;
         let mut slot = match self.admit().await? {
             Step::Compute(slot) => slot,
@@ -169,11 +153,11 @@ impl<'a, const S: u8> IdempotentRequest<'a, S> {
 
     /// Admits the request, or finds its first response.
     pub async fn admit(self) -> Result<Step, Problem> {
-        let Self { app, caller, idempotency, body, demand, .. } = self;
+        let Self { app, caller, body, demand, .. } = self;
         let tenant = caller.tenant;
-        let key = reply_key(app, caller, "extraction", idempotency, body)?;
+        let key = reply_key(app, caller, "extraction", body)?;
         let takes_units = demand.units > 0;
-        let write = caller.idempotent_write(idempotency, body);
+        let write = caller.idempotent_write(body);
         let first = match caller.admit(app, &write, demand).await? {
             Admitted::Repeated(first) => first,
             Admitted::Work(grant) => {
@@ -261,10 +245,9 @@ pub fn reply_key<const S: u8>(
     app: &App,
     caller: &Caller<S>,
     purpose: &str,
-    idempotency: &Idempotency,
     body: BodyDigests,
 ) -> Result<Option<RecordKey>, Problem> {
-    let Some(key) = idempotency.key() else { return Ok(None) };
+    let Some(key) = caller.idempotency_key.get() else { return Ok(None) };
     let Some(parsed) = body.parsed else { return Ok(None) };
     Ok(Some(own_key(caller, app.digest(purpose, &[key.as_bytes(), &parsed])?)))
 }

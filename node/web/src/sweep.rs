@@ -17,10 +17,11 @@ use raft::{Group, boxed};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
-use crate::error::Problem;
+use crate::error::{Problem, internal};
 use crate::optimistic::{ATTEMPTS_MAX, contended};
-use crate::records::internal;
 
+/// Documents that one erasure names. Their deletion must fit into one message to the owner.
+pub const DOCUMENTS_MAX: usize = 500;
 /// Records that are read at a time and changed in one transaction.
 const PAGE_RECORDS: usize = 128;
 

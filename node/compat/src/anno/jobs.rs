@@ -2,9 +2,8 @@
 
 use actors::task_lines::Document;
 use api::jobs::Record;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use jobs::copies;
 use jobs::submission::{Submit, callback_secret};
 use pages::workloads::crawl::{PATTERNS_MAX, Rules};
@@ -17,11 +16,10 @@ use protocol::{JobId, Name, Reply, TenantId};
 use serde_json::{Value, json};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE, RequestHead};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
+use web::query::{FromQuery, Keyed, Parameters, Query, Segments};
 use web::reads::{self, JobRange};
 
 use super::{crawl_status, only};
@@ -30,7 +28,6 @@ const TYPES: [(&str, &str); 3] = [("fetch", "fetch"), ("extract", "extract"), ("
 /// Jobs of each native type in a list. The lists of Anno have no pages.
 const LISTED_MAX: u32 = 200;
 
-type Named = Result<Segments<(JobId,)>, Problem>;
 type Answer = Result<axum::Json<Value>, Problem>;
 
 pub(super) fn operations() -> Operations {
@@ -147,15 +144,9 @@ impl FromQuery for JobsQuery {
 #[utoipa::path(post, path = "/anno/v1/crawl", tag = "facades",
     operation_id = "anno_crawl",
     responses((status = 202, description = "The crawl", body = Value)))]
-async fn submit_crawl(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<NewCrawl>,
-) -> Result<Response, Problem> {
+async fn submit_crawl(app: App, caller: Caller<JOBS_WRITE>, body: Json<NewCrawl>) -> HttpResult {
     let job = Submit::new(JobType::Crawl, vec![body.value.0.document()]);
-    let written = crawls::submit(&app, &caller, &idempotency, body.digests, job).await?;
+    let written = crawls::submit(&app, &caller, body.digests, job).await?;
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
     let mut shown = shown(job);
     shown["startUrl"] = body.value.0.url.into();
@@ -166,14 +157,8 @@ async fn submit_crawl(
 #[utoipa::path(post, path = "/anno/v1/jobs", tag = "facades",
     operation_id = "anno_submit_job",
     responses((status = 202, description = "The job", body = Value)))]
-async fn submit(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<NewJob>,
-) -> Result<Response, Problem> {
-    let written = crawls::submit(&app, &caller, &idempotency, body.digests, body.value.0).await?;
+async fn submit(app: App, caller: Caller<JOBS_WRITE>, body: Json<NewJob>) -> HttpResult {
+    let written = crawls::submit(&app, &caller, body.digests, body.value.0).await?;
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
     let mut shown = shown(job);
     shown["webhookSecret"] = callback_secret(&app, caller.tenant, job)?.into();
@@ -184,7 +169,7 @@ async fn submit(
 #[utoipa::path(get, path = "/anno/v1/crawl/jobs", tag = "facades",
     operation_id = "anno_list_crawls",
     responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
-async fn list_crawls(app: State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> Answer {
+async fn list_crawls(app: App, caller: Caller<JOBS_READ>) -> Answer {
     list(app, caller, Query(JobsQuery(None, Some("crawl")))).await
 }
 
@@ -194,7 +179,7 @@ async fn list_crawls(app: State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> 
     params(Query<JobsQuery>),
     responses((status = 200, description = "`jobs`, the newest first", body = Value)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(JobsQuery(status, wanted)): Query<JobsQuery>,
 ) -> Answer {
@@ -217,7 +202,7 @@ async fn list(
     operation_id = "anno_get_crawl",
     params(("id" = String, Path, description = "The crawl")),
     responses((status = 200, description = "The crawl", body = Value)))]
-async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: NoQuery) -> Answer {
+async fn get_crawl(app: App, caller: Caller<JOBS_READ>, path: Keyed<JobId>) -> Answer {
     let job = find(&app, caller.tenant, path).await?;
     let mut shown = shown(&job);
     shown["startUrl"] = crawl_status::start_url(&app, caller.tenant, &job).await.into();
@@ -234,12 +219,7 @@ async fn get_crawl(app: State<App>, caller: Caller<JOBS_READ>, path: Named, _: N
     operation_id = "anno_get_job",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "The job, after its end with `result`", body = Value)))]
-async fn get(
-    app: State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn get(app: App, caller: Caller<JOBS_READ>, path: Keyed<JobId>) -> HttpResult {
     let job = find(&app, caller.tenant, path).await?;
     let mut shown = shown(&job);
     if !job.status.is_terminal() {
@@ -256,12 +236,7 @@ async fn get(
     operation_id = "anno_crawl_results",
     params(("id" = String, Path, description = "The crawl")),
     responses((status = 200, description = "The crawl with its pages", body = Value)))]
-async fn results(
-    app: State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn results(app: App, caller: Caller<JOBS_READ>, path: Keyed<JobId>) -> HttpResult {
     let job = find(&app, caller.tenant, path).await?;
     if !job.status.is_terminal() {
         return Err(Problem::new(Code::Conflict).detail("the crawl is still running"));
@@ -283,14 +258,8 @@ async fn results(
     operation_id = "anno_cancel_crawl",
     params(("id" = String, Path, description = "The crawl")),
     responses((status = 200, description = "It is cancelled", body = Value)))]
-async fn cancel_crawl(
-    app: State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Named,
-    query: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    cancel(app, caller, path, query, idempotency).await
+async fn cancel_crawl(app: App, caller: Caller<JOBS_WRITE>, path: Keyed<JobId>) -> HttpResult {
+    cancel(app, caller, path).await
 }
 
 /// Cancel a job
@@ -298,14 +267,8 @@ async fn cancel_crawl(
     operation_id = "anno_cancel_job",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "It is cancelled", body = Value)))]
-async fn cancel(
-    app: State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn cancel(app: App, caller: Caller<JOBS_WRITE>, path: Keyed<JobId>) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let job = find(&app, caller.tenant, path).await?.id;
     copies::check_control(&app, &caller, job).await?;
     let command = protocol::Command::Job(caller.tenant, Command::Cancel { job });
@@ -320,22 +283,21 @@ async fn cancel(
     responses((status = 200, content_type = "text/event-stream", body = api::jobs::Event,
         description = "The events of `/v1/jobs/{id}/events`")))]
 async fn stream(
-    app: State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
-    path: Named,
-    query: NoQuery,
+    path: Keyed<JobId>,
     head: RequestHead,
-) -> Result<Response, Problem> {
-    jobs::events::events(app, caller, path, query, head).await
+) -> HttpResult {
+    jobs::events::events(app, caller, path, head).await
 }
 
-async fn find(app: &App, tenant: TenantId, path: Named) -> Result<Job, Problem> {
+async fn find(app: &App, tenant: TenantId, path: Keyed<JobId>) -> Result<Job, Problem> {
     let Segments((id,)) = path?;
     let job = app.fetch(reads::job(tenant, id)).await?.value;
     if job.lifecycle.profile().kind.fetches() { Ok(job) } else { Err(Problem::not_found()) }
 }
 
-fn respond(written: CommittedWrite, status: StatusCode) -> Result<Response, Problem> {
+fn respond(written: CommittedWrite, status: StatusCode) -> HttpResult {
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
     let body = shown(job);
     Ok(written.respond(status, &body))

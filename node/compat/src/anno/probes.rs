@@ -5,11 +5,10 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 use web::app::App;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::health;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::records::internal;
 
 const REQUESTS: &str = "skep_api_requests_total";
 
@@ -77,7 +76,7 @@ pub(super) fn operations() -> Operations {
 /// How is this node, for clients of Anno
 #[utoipa::path(get, path = "/anno/health", tag = "operations", operation_id = "operations_anno_health",
     responses((status = 200, description = "The fields of `/health`, and those of Anno as `null`", body = AnnoHealth)))]
-async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<AnnoHealth> {
+async fn status(app: App, query: NoQuery) -> axum::Json<AnnoHealth> {
     let native = health::health(State(app.http_state.clone()), query).await.0;
     AnnoHealth { native, unmeasured: AnnoStatistics::default() }.into()
 }
@@ -85,7 +84,7 @@ async fn status(State(app): State<App>, query: NoQuery) -> axum::Json<AnnoHealth
 /// Metrics of this node under the names of Anno
 #[utoipa::path(get, path = "/anno/metrics", tag = "operations", operation_id = "operations_anno_metrics",
     responses((status = 200, description = "Prometheus text format", body = String, content_type = "text/plain")))]
-async fn metrics(State(app): State<App>, _: NoQuery) -> Result<String, Problem> {
+async fn metrics(app: App, _: NoQuery) -> Result<String, Problem> {
     let page = app.http_state.metrics.render().map_err(internal)?;
     Ok(COUNTERS.iter().map(|counter| counter.render(&page)).collect())
 }

@@ -3,31 +3,24 @@
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
-use axum::extract::{FromRequest as _, FromRequestParts as _, Request, State};
+use axum::extract::{FromRequest as _, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
-use axum::response::Response;
 use feed::Listeners;
 use feed::socket::{Handshake, Socket};
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, internal};
 use web::json::Json;
-use web::records::internal;
 
 use super::{Fetch, event};
 
 /// Longest wait for the message of the client.
 const REQUEST_WITHIN: Duration = Duration::from_secs(10);
 
-pub(super) async fn open(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    head: Parts,
-) -> Result<Response, Problem> {
+pub(super) async fn open(app: App, caller: Caller<SCAN>, head: Parts) -> HttpResult {
     let handshake = Handshake::required(&head.headers)?;
     let place = app.feature::<Listeners>()?.enter(caller.tenant)?;
     handshake.respond(async move |mut socket| {
@@ -59,14 +52,9 @@ async fn fetch(
     let message = message.ok().flatten().ok_or(Code::RequestTimeout)?;
     head.headers =
         HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
-    let idempotency = Idempotency::from_request_parts(&mut head, app).await?;
     let body =
         Json::<Fetch>::from_request(Request::from_parts(head, Body::from(message)), app).await?;
-    let response = body
-        .value
-        .0
-        .answer((app, caller), (&idempotency, body.digests), |pages| pages.concat())
-        .await?;
+    let response = body.value.0.answer((app, caller), body.digests, |pages| pages.concat()).await?;
     let lines = to_bytes(response.into_body(), usize::MAX).await.map_err(internal)?;
     serde_json::Deserializer::from_slice(&lines)
         .into_iter()

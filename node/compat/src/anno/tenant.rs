@@ -1,6 +1,5 @@
 //! The limits of a tenant and their use, for the client of Anno's platform.
 
-use axum::extract::State;
 use protocol::limits::Policy;
 use protocol::peer::{LimitState, LimitsView};
 use protocol::usage::Period;
@@ -9,7 +8,6 @@ use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::Problem;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::reads;
 
 type Answer = Result<axum::Json<Value>, Problem>;
@@ -23,7 +21,7 @@ pub(super) fn operations() -> Operations {
 /// Anno: the tenant and its limits
 #[utoipa::path(get, path = "/anno/v1/tenant/info", tag = "facades", operation_id = "anno_tenant_info",
     responses((status = 200, description = "`id`, `name`, `plan`, `limits`, `usage`", body = Value)))]
-async fn info(State(app): State<App>, caller: Caller<USAGE_READ>, _: NoQuery) -> Answer {
+async fn info(app: App, caller: Caller<USAGE_READ>) -> Answer {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let view = app.fetch(reads::limits(caller.tenant, None)).await?.value;
     Ok(json!({
@@ -37,7 +35,7 @@ async fn info(State(app): State<App>, caller: Caller<USAGE_READ>, _: NoQuery) ->
 #[utoipa::path(get, path = "/anno/v1/tenant/usage", tag = "facades",
     operation_id = "anno_tenant_usage",
     responses((status = 200, description = "The requests of the current periods, and `limits`", body = Value)))]
-async fn usage(State(app): State<App>, caller: Caller<USAGE_READ>, _: NoQuery) -> Answer {
+async fn usage(app: App, caller: Caller<USAGE_READ>) -> Answer {
     let view = app.fetch(reads::limits(caller.tenant, None)).await?.value;
     let month = app.fetch(reads::usage(caller.tenant, Period::CurrentMonth)).await?.value;
     let stored = view.states.iter().find(|state| state.policy == Policy::StoredBytes);

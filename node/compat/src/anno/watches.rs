@@ -1,9 +1,7 @@
 //! Watches of Anno. They are native watches, with percentages in place of shares.
 
 use api::watches::{Watch as Shown, WatchEvent};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use pages::extract;
 use pages::watches::{self, EVERY_S, Stored, Watch};
 use protocol::TenantId;
@@ -12,12 +10,11 @@ use protocol::records::RecordKey;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
-use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, key};
+use web::query::{FromQuery, Keyed, Parameters, Query, key};
 
 const RECENT_EVENTS_MAX: usize = 10;
 
@@ -66,14 +63,8 @@ impl FromQuery for Limit {
 /// Anno: watch a page
 #[utoipa::path(post, path = "/anno/v1/watch", tag = "facades", operation_id = "anno_create_watch",
     responses((status = 201, description = "The watch", body = Value)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<NewWatch>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<NewWatch>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let (written, watch) = watches::add(&app, &caller, &write, body.value.0, "/webhookUrl").await?;
     let mut shown = shown(&watch);
     shown["changeCount"] = 0.into();
@@ -84,7 +75,7 @@ async fn create(
 /// Anno: all watches
 #[utoipa::path(get, path = "/anno/v1/watch", tag = "facades", operation_id = "anno_list_watches",
     responses((status = 200, description = "`watches`, the newest first", body = Value)))]
-async fn list(State(app): State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> Answer {
+async fn list(app: App, caller: Caller<JOBS_READ>) -> Answer {
     let all = Stored::all(&app, caller.tenant).await?;
     Ok(json!({"watches": all.iter().map(shown).collect::<Value>(), "total": all.len()}).into())
 }
@@ -93,7 +84,7 @@ async fn list(State(app): State<App>, caller: Caller<JOBS_READ>, _: NoQuery) -> 
 #[utoipa::path(get, path = "/anno/v1/watch/{id}", tag = "facades", operation_id = "anno_get_watch",
     params(("id" = String, Path, description = "The watch")),
     responses((status = 200, description = "`watch` and `recentEvents`", body = Value)))]
-async fn get(State(app): State<App>, caller: Caller<JOBS_READ>, path: Keyed, _: NoQuery) -> Answer {
+async fn get(app: App, caller: Caller<JOBS_READ>, path: Keyed) -> Answer {
     let id = key(path)?;
     let mut watch = shown(&Stored::one(&app, caller.tenant, id.clone()).await?);
     let mut changes = changes(&app, caller.tenant, id).await?;
@@ -108,14 +99,8 @@ async fn get(State(app): State<App>, caller: Caller<JOBS_READ>, path: Keyed, _: 
     operation_id = "anno_delete_watch",
     params(("id" = String, Path, description = "The watch")),
     responses((status = 200, description = "It is deleted", body = Value)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Keyed) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let id = key(path)?;
     let written = Stored::remove(&app, &caller, &id, Vec::new(), &write).await?;
     Ok(written.respond(StatusCode::OK, &json!({"status": "removed", "watchId": id.as_str()})))
@@ -127,7 +112,7 @@ async fn delete(
     params(("id" = String, Path, description = "The watch"), Query<Limit>),
     responses((status = 200, description = "`events`, the newest first", body = Value)))]
 async fn events(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(Limit(limit)): Query<Limit>,
@@ -144,15 +129,8 @@ async fn events(
     operation_id = "anno_pause_watch",
     params(("id" = String, Path, description = "The watch")),
     responses((status = 200, description = "The watch", body = Value)))]
-async fn pause(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn pause(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Empty>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let (written, watch) =
         app.commit_change(&caller, key(path)?, &write, Cost::Free, Stored::pause).await?;
     Ok(written.respond(StatusCode::OK, &shown(&watch)))
@@ -164,14 +142,12 @@ async fn pause(
     params(("id" = String, Path, description = "The watch")),
     responses((status = 200, description = "The watch", body = Value)))]
 async fn resume(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let change = |watch: &mut Stored| watch.resume(&caller);
     let (written, watch) =
         app.commit_change(&caller, key(path)?, &write, Cost::Units(0), change).await?;

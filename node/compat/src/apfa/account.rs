@@ -1,7 +1,6 @@
 //! APFA's view of a user and of the plan of its tenant.
 
 use axum::Json;
-use axum::extract::State;
 use billing::reports;
 use protocol::billing::Query;
 use protocol::keys::{Scope, Scopes};
@@ -16,7 +15,6 @@ use web::auth::{ANY, Caller};
 use web::error::Problem;
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::reads;
 
 pub(super) fn operations() -> Operations {
@@ -29,7 +27,7 @@ pub(super) fn operations() -> Operations {
 #[utoipa::path(get, path = "/apfa/users/me", tag = "facades", operation_id = "apfa_me",
     responses((status = 200, description = "The profile", body = Value),
         (status = 404, response = ProblemResponse)))]
-async fn me(caller: Caller<ANY>, _: NoQuery) -> Result<Json<Value>, Problem> {
+async fn me(caller: Caller<ANY>) -> Result<Json<Value>, Problem> {
     let (user, key) = caller.user().zip(caller.key()).ok_or_else(Problem::not_found)?;
     Ok(Json(profile(&key.tenant, &user.id.name, user.email.as_deref(), user.scopes)))
 }
@@ -37,11 +35,7 @@ async fn me(caller: Caller<ANY>, _: NoQuery) -> Result<Json<Value>, Problem> {
 /// APFA: the plan with its answers of the month, or else its requests of today
 #[utoipa::path(get, path = "/apfa/api/billing/status", tag = "facades", operation_id = "apfa_billing_status",
     responses((status = 200, description = "`tier`, `query_count_this_period` and `limit`", body = Value)))]
-async fn status(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-) -> Result<Json<Value>, Problem> {
+async fn status(app: App, caller: Caller<ANY>) -> Result<Json<Value>, Problem> {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let (used, limit) = match tenant.plan.pricing.prices.get(&Meter::Answers) {
         Some(price) => {

@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 
 use api::audit::Record;
 use axum::Json;
-use axum::extract::State;
 use documents::search::indexes;
 use protocol::TenantId;
 use protocol::audit::RecordQuery;
@@ -15,7 +14,7 @@ use web::app::App;
 use web::auth::{AUDIT_READ, Caller, DOCUMENTS_READ, KEYS_READ};
 use web::error::Problem;
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Parameters, Query, time};
+use web::query::{FromQuery, Parameters, Query, time};
 use web::reads;
 
 use super::account::tier;
@@ -46,11 +45,7 @@ pub(super) fn operations() -> Operations {
 /// APFA: the size of the indexes
 #[utoipa::path(get, path = "/apfa/admin/knowledge-base/stats", tag = "facades", operation_id = "apfa_knowledge_stats",
     responses((status = 200, description = "Numbers of documents, passages and vectors", body = Value)))]
-async fn statistics(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-) -> Result<Json<Value>, Problem> {
+async fn statistics(app: App, caller: Caller<DOCUMENTS_READ>) -> Result<Json<Value>, Problem> {
     let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
     let text = all.first().cloned().unwrap_or_default();
     let vector = all.iter().find(|index| index.kind == "vector");
@@ -67,7 +62,7 @@ async fn statistics(
     operation_id = "apfa_knowledge_documents", params(Query<NumberedPage>),
     responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
 async fn knowledge(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<NumberedPage>,
 ) -> Result<Json<Value>, Problem> {
@@ -100,7 +95,7 @@ impl FromQuery for WantedUsers {
 #[utoipa::path(get, path = "/apfa/admin/users", tag = "facades", operation_id = "apfa_users", params(Query<WantedUsers>),
     responses((status = 200, description = "`users` and `total_count`", body = Value)))]
 async fn users(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     Query(WantedUsers { page, part }): Query<WantedUsers>,
 ) -> Result<Json<Value>, Problem> {
@@ -147,7 +142,7 @@ impl FromQuery for WantedEntries {
     params(Query<WantedEntries>),
     responses((status = 200, description = "`entries` and `total_count`", body = Value)))]
 async fn log(
-    State(app): State<App>,
+    app: App,
     caller: Caller<AUDIT_READ>,
     Query(WantedEntries { page, fields, written_ms }): Query<WantedEntries>,
 ) -> Result<Json<Value>, Problem> {

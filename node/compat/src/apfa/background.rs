@@ -3,9 +3,7 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use base::grant::Grant;
 use documents::answers::{Draft, has_language_model};
@@ -21,12 +19,10 @@ use tracing::warn;
 use web::admission::storing;
 use web::app::{App, refused};
 use web::auth::{Caller, DOCUMENTS_READ};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, internal};
 use web::json::Json;
-use web::query::{Keyed, NoQuery, key};
+use web::query::{Keyed, key};
 use web::quoted::Quoted;
-use web::records::internal;
 use web::replies::{IdempotentRequest, reply_key};
 use web::sweep::Sweep;
 
@@ -77,22 +73,19 @@ impl Collection for AdviceRequest {
 #[utoipa::path(post, path = "/apfa/generate-advice/async", tag = "facades", operation_id = "apfa_advice_async",
     responses((status = 200, description = "`request_id`, and `status_url` below `/apfa`", body = Value)))]
 pub(super) async fn start(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Advice>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let demand = Demand { meter: body.value.0.demand(&caller)?.meter, ..storing(1) };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand);
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;
         let user = caller.viewpoint(&app).await?.user_id();
-        let id = reply_key(&app, &caller, "advice", &idempotency, body.digests)?
+        let id = reply_key(&app, &caller, "advice", body.digests)?
             .unwrap_or_else(|| RecordKey::of_id(clock::new_id()));
-        let (admitted, draft) =
-            body.value.0.retrieve(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, draft) = body.value.0.retrieve(&app, &caller, grant, body.digests).await?;
         let shown = json!({"request_id": id.as_str(), "status_url": format!("/generate-advice/status/{id}"),
         "estimated_duration_seconds": if has_language_model(&app) { 15 } else { 1 }});
         if admitted.replayed.is_none()
@@ -141,10 +134,9 @@ pub(super) async fn start(
     params(("id" = String, Path, description = "The `request_id`")),
     responses((status = 200, description = "`processing_status` and `result`", body = Value)))]
 pub(super) async fn progress(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
-    _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let request = find(&app, &caller, key(path)?).await?;
     let blobs = app.system.blobs.of(caller.tenant);

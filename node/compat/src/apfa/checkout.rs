@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::response::Response;
 use billing::provider::Provider;
 use billing::webhook::{self, Amount};
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
@@ -31,14 +29,8 @@ pub(super) fn operations() -> Operations {
 /// APFA: buy a plan
 #[utoipa::path(post, path = "/apfa/api/billing/checkout", tag = "facades", operation_id = "apfa_checkout",
     responses((status = 200, description = "`checkout_url`", body = Value), (status = 409, response = ProblemResponse)))]
-async fn checkout(
-    State(app): State<App>,
-    payer: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Tier>,
-) -> Result<Response, Problem> {
-    let (written, payment) = buy(&app, &payer, &idempotency, body).await?;
+async fn checkout(app: App, payer: Caller<KEYS_WRITE>, body: Json<Tier>) -> HttpResult {
+    let (written, payment) = buy(&app, &payer, body).await?;
     Ok(written
         .respond(StatusCode::OK, &json!({"checkout_url": payment.url, "payment_id": payment.id})))
 }
@@ -47,10 +39,8 @@ async fn checkout(
 #[utoipa::path(post, path = "/apfa/api/billing/portal", tag = "facades", operation_id = "apfa_portal",
     responses((status = 200, description = "`portal_url`", body = Value)))]
 async fn portal(
-    State(app): State<App>,
+    app: App,
     _: Caller<USAGE_READ>,
-    _: NoQuery,
-    _: Idempotency,
     _: Json<Empty>,
 ) -> Result<axum::Json<Value>, Problem> {
     Ok(axum::Json(json!({"portal_url": Provider::on(&app)?.console(&app)?})))
@@ -61,7 +51,7 @@ async fn portal(
     responses((status = 200, description = "`status` and `applied`", body = Value),
         (status = 401, response = ProblemResponse)))]
 async fn event(
-    State(app): State<App>,
+    app: App,
     Extension(context): Extension<Arc<Context>>,
     _: NoQuery,
     request: Request,

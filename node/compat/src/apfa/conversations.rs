@@ -1,9 +1,8 @@
 //! APFA's conversations. They are those of `/v1/conversations`, with two messages for each turn.
 
 use api::feedback::Rating;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use documents::answers::{RATINGS, Thread, Turn, rating_of, set_rating};
 use protocol::features::Feature;
 use protocol::id::AnswerId;
@@ -12,11 +11,10 @@ use serde_json::{Value, json};
 use web::admission::storing;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, Segments, key};
+use web::query::{FromQuery, Keyed, Parameters, Query, Segments, key};
 use web::replies::IdempotentRequest;
 
 use super::sources_of;
@@ -66,7 +64,7 @@ impl FromQuery for Window {
 #[utoipa::path(get, path = ALL, tag = "facades", operation_id = "apfa_conversations", params(Query<Window>),
     responses((status = 200, description = "An array of conversations without their messages", body = Value)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -99,15 +97,9 @@ impl FromShape for NewThread {
 /// APFA: begin a conversation
 #[utoipa::path(post, path = ALL, tag = "facades", operation_id = "apfa_conversation_create",
     responses((status = 201, description = "The conversation; its `id` is a `conversation_id`", body = Value)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<NewThread>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+async fn create(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<NewThread>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
+    let once = IdempotentRequest::new(&app, &caller, body.digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {
@@ -129,7 +121,7 @@ async fn create(
     params(("name" = String, Path, description = "The conversation"), Query<Window>),
     responses((status = 200, description = "`messages` and `total_messages`", body = Value)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Window { offset, limit }): Query<Window>,
@@ -181,14 +173,12 @@ impl FromShape for Title {
     params(("name" = String, Path, description = "The conversation")),
     responses((status = 200, description = "The conversation without its messages", body = Value)))]
 async fn retitle(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Title>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
     let written = Thread::retitle(&app, &caller, &name, &body.value.0, &write).await?;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -203,14 +193,8 @@ async fn retitle(
 #[utoipa::path(delete, path = ONE, tag = "facades", operation_id = "apfa_conversation_delete",
     params(("name" = String, Path, description = "The conversation")),
     responses((status = 204, description = "It is deleted")))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn delete(app: App, caller: Caller<DOCUMENTS_WRITE>, path: Keyed) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let written = Thread::delete(&app, &caller, &key(path)?, &write).await?;
     Ok(written.complete(StatusCode::NO_CONTENT.into_response()))
 }
@@ -231,14 +215,12 @@ impl FromShape for Vote {
     params(("name" = String, Path, description = "The conversation"), ("id" = String, Path, description = "The answer")),
     responses((status = 200, description = "`id` and `feedback`", body = Value)))]
 async fn feedback(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
     path: Result<Segments<(RecordKey, AnswerId)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Vote>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((name, answer)) = path?;
     let id = answer.to_string();
     let viewpoint = caller.viewpoint(&app).await?;

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use axum::Json;
-use axum::extract::State;
 use protocol::documents::Document;
 use serde_json::{Value, json};
 use web::app::App;
@@ -86,7 +85,7 @@ impl FromQuery for Listing {
 #[utoipa::path(get, path = "/apfa/documents", tag = "facades", operation_id = "apfa_documents", params(Query<Listing>),
     responses((status = 200, description = "`documents` and `total_count`", body = Value)))]
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(listing): Query<Listing>,
 ) -> Result<Json<Value>, Problem> {

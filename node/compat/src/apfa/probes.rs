@@ -1,7 +1,6 @@
 //! APFA's health and metrics, which need no credential, and the refusals of what skep does not do.
 
 use axum::Json;
-use axum::extract::State;
 use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::any;
@@ -9,10 +8,9 @@ use prometheus::TextEncoder;
 use prometheus::proto::{Metric, MetricFamily};
 use serde_json::{Value, json};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::records::internal;
 use web::status::Check;
 
 const PREFIX: &str = "/apfa";
@@ -59,7 +57,7 @@ pub(super) fn operations() -> Operations {
 /// APFA: how is this node
 #[utoipa::path(get, path = "/apfa/health", tag = "operations", operation_id = "operations_apfa_health",
     responses((status = 200, description = "`overall_status`, and the checks of `/health` as `components`", body = Value)))]
-async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
+async fn health(app: App, _: NoQuery) -> Json<Value> {
     let checks = app.http_state.status.checks();
     let components = checks.iter().map(|check| {
         json!({"component": check.name, "status": status_of(std::slice::from_ref(check)),
@@ -76,7 +74,7 @@ async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
 /// APFA: the health of this node; skep has no agents
 #[utoipa::path(get, path = "/apfa/agents/status", tag = "operations", operation_id = "operations_apfa_agents",
     responses((status = 200, description = "`overall_system_health`, and no `agents`", body = Value)))]
-async fn agents(State(app): State<App>, _: NoQuery) -> Json<Value> {
+async fn agents(app: App, _: NoQuery) -> Json<Value> {
     Json(json!({"overall_system_health": status_of(&app.http_state.status.checks()), "agents": [],
         "response_time_ms": null, "timestamp": base::clock::now().to_string()}))
 }
@@ -89,7 +87,7 @@ fn status_of(checks: &[Check]) -> &'static str {
 #[utoipa::path(get, path = "/apfa/metrics", tag = "operations", operation_id = "operations_apfa_metrics",
     responses((status = 200, description = "Prometheus text format", body = String, content_type = "text/plain")))]
 async fn metrics(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
 ) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
     let families: Vec<_> =

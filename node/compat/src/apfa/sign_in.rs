@@ -3,11 +3,11 @@
 //! Invariant: no body has the refresh token, and no page of an unlisted origin can set or use the cookie.
 
 use axum::body::Body;
-use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, COOKIE, ORIGIN, SET_COOKIE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use people::cookies::{self, Entered};
 use people::{BODY_BYTES_MAX, Password, Renewal, RequestReset, SecretBody, SignIn, SignUp};
 use protocol::{Name, TenantId};
@@ -15,8 +15,8 @@ use serde_json::{Map, Value, json};
 use web::app::App;
 use web::auth::tokens::ACCESS_TOKEN_S;
 use web::auth::users::role_scopes;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotencyKey;
 use web::json::{Empty, FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
@@ -59,13 +59,7 @@ impl FromShape for Credentials {
     request_body(content((Credentials = "application/json"), (Credentials = "application/x-www-form-urlencoded"))),
     responses((status = 200, description = "`access_token` and `user_profile`; a cookie has the refresh token", body = Value),
         (status = 401, response = ProblemResponse)))]
-async fn token(
-    State(app): State<App>,
-    _: NoQuery,
-    _: Idempotency,
-    jar: Jar,
-    request: Request,
-) -> Result<Response, Problem> {
+async fn token(app: App, _: NoQuery, _: IdempotencyKey, jar: Jar, request: Request) -> HttpResult {
     let body = SecretBody::<Credentials>::from_request(as_json(request).await?, &app).await?;
     let Entered { tenant, user, tokens } =
         cookies::sign_in(&app, &body.context, body.value.0).await?;
@@ -111,12 +105,12 @@ async fn as_json(request: Request) -> Result<Request, Problem> {
     responses((status = 200, description = "`access_token`", body = Value),
         (status = 401, response = ProblemResponse)))]
 async fn refresh(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     jar: Jar,
     body: SecretBody<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let shown = |token: &str| {
         axum::Json(
             json!({"access_token": token, "token_type": "bearer", "expires_in": ACCESS_TOKEN_S}),
@@ -135,12 +129,12 @@ async fn refresh(
 #[utoipa::path(post, path = "/apfa/token/revoke", tag = "sign-in", operation_id = "apfa_token_revoke",
     responses((status = 200, description = "The same with and without a session", body = Value)))]
 async fn revoke(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     jar: Jar,
     body: SecretBody<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     cookies::sign_out(&app, &body.context, &jar.tokens()).await?;
     Ok((jar.set("", 0), axum::Json(json!({"message": "The session has ended"}))).into_response())
 }
@@ -174,16 +168,16 @@ impl FromShape for Registration {
         (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
 async fn register(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<Registration>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Registration { name, email, password, confirmation } = body.value;
     if confirmation.is_some_and(|confirmation| confirmation != password) {
         return Err(Problem::invalid("/confirm_password", "must equal `password`"));
     }
-    let name = name.map_or_else(|| Name::parse(UNNAMED), Ok).map_err(web::records::internal)?;
+    let name = name.map_or_else(|| Name::parse(UNNAMED), Ok).map_err(web::error::internal)?;
     let sign_up = SignUp { name, email: email.clone(), password };
     let made = sign_up.carry_out_once(&app, &body.context).await?;
     let shown = json!({"user_id": made.user.name, "username": email, "email": email, "registration_status": "active",
@@ -196,11 +190,11 @@ async fn register(
     request_body = RequestReset,
     responses((status = 202, description = "The same for every address", body = Value)))]
 async fn reset(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<RequestReset>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     body.value.queue(app, body.context)?;
     Ok((StatusCode::ACCEPTED, axum::Json(json!({"accepted": true}))).into_response())
 }

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use api::feed::FeedEvent;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::AUTHORIZATION;
 use axum::middleware::map_request;
-use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use feed::socket::{Handshake, Socket, with_offered_credential};
 use feed::{Listeners, Reader, Selection};
@@ -16,7 +15,7 @@ use protocol::records::RecordKey;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, JOBS_READ, RequestHead};
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::operations::{Guards, Operations};
 use web::query::{Keyed, key};
 
@@ -58,11 +57,7 @@ async fn with_token(mut request: Request) -> Request {
     request
 }
 
-async fn alerts(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    head: RequestHead,
-) -> Result<Response, Problem> {
+async fn alerts(app: App, caller: Caller<JOBS_READ>, head: RequestHead) -> HttpResult {
     let handshake = Handshake::required(&head.headers)?;
     let selection =
         Selection { types: ALERTS.map(|(kind, _)| kind.to_owned()).into(), since: None };
@@ -80,11 +75,11 @@ fn alert(FeedEvent { seq, kind, timestamp, data }: FeedEvent) -> Value {
 }
 
 async fn advice(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     head: RequestHead,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
     let handshake = Handshake::required(&head.headers)?;
     background::find(&app, &caller, id.clone()).await?;

@@ -1,10 +1,9 @@
 //! APFA's uploads of documents as `multipart/form-data`.
 
 use api::files::Unread;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use base::grant::Grant;
 use bytes::Bytes;
 use documents::change_documents;
@@ -19,10 +18,8 @@ use web::admission::storing;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::body;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::BodyDigests;
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 use super::listing::document_type;
@@ -40,12 +37,10 @@ struct Part {
     request_body(content = String, content_type = "multipart/form-data", description = "One file"),
     responses((status = 201, description = "`document_id` and `filename`", body = Value)))]
 pub(super) async fn upload(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
     request: Request,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let (head, form) = request.into_parts();
     let boundary = form_boundary(&head.headers)?;
     let form =
@@ -55,8 +50,8 @@ pub(super) async fn upload(
         return Err(Problem::invalid("/file", "must be one file"));
     };
     let (digests, _) = checked(&caller, &form.bytes, &parts)?;
-    let write = caller.idempotent_write(&idempotency, digests);
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, digests)
+    let write = caller.idempotent_write(digests);
+    let once = IdempotentRequest::new(&app, &caller, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {
@@ -80,12 +75,10 @@ pub(super) async fn upload(
     request_body(content = String, content_type = "multipart/form-data", description = "Up to 20 files"),
     responses((status = 201, description = "`upload_results`; an `upload_id` names a document", body = Value)))]
 pub(super) async fn batch(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
     request: Request,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let (head, form) = request.into_parts();
     let boundary = form_boundary(&head.headers)?;
     let form =
@@ -95,8 +88,8 @@ pub(super) async fn batch(
         return Err(Problem::invalid("/files", format!("must be 1 to {BATCH_FILES_MAX} files")));
     }
     let (digests, digest) = checked(&caller, &form.bytes, &parts)?;
-    let write = caller.idempotent_write(&idempotency, digests);
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, digests)
+    let write = caller.idempotent_write(digests);
+    let once = IdempotentRequest::new(&app, &caller, digests)
         .demand(storing(1))
         .status(StatusCode::CREATED);
     let compute = async |grant| {

@@ -5,19 +5,15 @@ use std::sync::Arc;
 
 use api::anonymize::AnonymizedText;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use jobs::scan::screening::{Finding, Screened};
 use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::HttpResult;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::query::NoQuery;
 
 use super::{mask, screen};
 use crate::messages::{self, Message};
@@ -89,13 +85,11 @@ struct LakeraMetadata {
 #[utoipa::path(post, path = "/lakera/v2/guard", tag = "guardrails", operation_id = "guardrail_lakera",
     responses((status = 200, description = "What was found", body = LakeraResult)))]
 pub(super) async fn guard(
-    State(app): State<App>,
+    app: App,
     caller: Caller<SCAN>,
-    _: NoQuery,
     Extension(context): Extension<Arc<Context>>,
-    idempotency: Idempotency,
     body: Json<Guard>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Guard { messages, wants_payload, wants_breakdown } = body.value;
     if messages.iter().any(|message| message.content.has_other_parts) {
         context.note_ignored("/messages/*/content/*");
@@ -105,7 +99,7 @@ pub(super) async fn guard(
     let screened: Vec<_> = (texts.iter().enumerate())
         .map(|(at, text)| Screened { source: super::source(&messages, at), text })
         .collect();
-    let (written, findings) = screen(&app, &caller, &idempotency, body.digests, &screened).await?;
+    let (written, findings) = screen(&app, &caller, body.digests, &screened).await?;
     // A gateway that does not ask for positions cannot mask, and would block the request instead.
     let payload = match wants_payload {
         true => matches(&texts, &mask(&app, &caller, &texts).await?),

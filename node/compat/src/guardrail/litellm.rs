@@ -5,19 +5,15 @@
 use std::collections::BTreeMap;
 
 use api::anonymize::{AnonymizedText, CHARACTERS_MAX};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use jobs::scan::screening::Screened;
 use protocol::models::Source;
 use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
-use web::query::NoQuery;
 
 use super::{mask, screen};
 use crate::messages::{self, MESSAGES_MAX, Message};
@@ -112,16 +108,9 @@ struct GuardrailDecision {
 #[utoipa::path(post, path = "/litellm/beta/litellm_basic_guardrail_api", tag = "guardrails",
     operation_id = "guardrail_litellm",
     responses((status = 200, description = "The decision", body = GuardrailDecision)))]
-pub(super) async fn check(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Check>,
-) -> Result<Response, Problem> {
+pub(super) async fn check(app: App, caller: Caller<SCAN>, body: Json<Check>) -> HttpResult {
     let request = body.value;
-    let (written, findings) =
-        screen(&app, &caller, &idempotency, body.digests, &request.screened()).await?;
+    let (written, findings) = screen(&app, &caller, body.digests, &request.screened()).await?;
     let decision = match super::reason_to_block(&findings) {
         Some(reason) => GuardrailDecision {
             action: GuardrailAction::Blocked,

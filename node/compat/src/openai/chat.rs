@@ -8,9 +8,7 @@ use actors::texts::words;
 use api::search::{Citation, CitedAnswer, ConversationTurn};
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use documents::answers::{Ask, PASSAGES_DEFAULT};
 use documents::search::{QUESTION_CHARS_MAX, Search};
 use protocol::documents::search::Tag;
@@ -21,11 +19,9 @@ use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::context::Context;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::event_stream::{self, EVENT_STREAM};
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 use super::OpenAiUsage;
@@ -121,13 +117,11 @@ struct OpenAiMessage {
         content((OpenAiCompletion = "application/json"), (Value = "text/event-stream")),
         description = "The answer. With `stream`, its chunks and then `[DONE]`")))]
 pub(super) async fn complete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
     Extension(context): Extension<Arc<Context>>,
-    idempotency: Idempotency,
     body: Json<Chat>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let chat = body.value;
     let question = chat.question()?;
     if chat.messages.iter().any(|message| matches!(message.role, Role::System | Role::Other)) {
@@ -140,14 +134,14 @@ pub(super) async fn complete(
     let compute = async |grant| {
         let earlier = chat.earlier_turns();
         let (written, draft) =
-            ask.retrieve_after(earlier, &app, &caller, grant, &idempotency, body.digests).await?;
+            ask.retrieve_after(earlier, &app, &caller, grant, body.digests).await?;
         let completion = chat.completion(draft.finish(|_| {}).await, prompt_words);
         if !chat.is_streamed {
             return Ok(written.respond(StatusCode::OK, &completion));
         }
         Ok(written.complete(event_stream::of(Body::from(chat.events(&completion)))))
     };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand);
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand);
     let once = if chat.is_streamed { once.media_type(EVENT_STREAM) } else { once };
     once.respond(compute).await
 }

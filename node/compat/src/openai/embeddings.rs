@@ -1,9 +1,7 @@
 //! `POST /openai/v1/embeddings`: the vectors of texts, while the caller waits.
 
 use actors::texts::words;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base64::Engine as _;
 use documents::search::sent_texts;
 use protocol::Name;
@@ -13,11 +11,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::HttpResult;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 use super::OpenAiUsage;
@@ -92,17 +88,11 @@ enum OpenAiVector {
 #[utoipa::path(post, path = "/openai/v1/embeddings", tag = "openai", operation_id = "openai_embeddings",
     responses((status = 200, description = "A vector per text", body = OpenAiEmbeddings),
         (status = 409, response = ProblemResponse)))]
-pub(super) async fn create(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Embed>,
-) -> Result<Response, Problem> {
+pub(super) async fn create(app: App, caller: Caller<SCAN>, body: Json<Embed>) -> HttpResult {
     let Embed { texts, model, encoding } = body.value;
     caller.check_size(texts.len(), body.digests.bytes)?;
     let encoder = sent_texts::encoder(&app, &caller, model.as_ref()).await?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let compute = async |grant| {
         let (written, vectors) =
             sent_texts::embed(&app, &caller, &write, grant, encoder, &texts).await?;
@@ -119,7 +109,7 @@ pub(super) async fn create(
         };
         Ok(written.respond(StatusCode::OK, &embeddings))
     };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+    let once = IdempotentRequest::new(&app, &caller, body.digests)
         .demand(web::admission::documents(texts.len()));
     once.respond(compute).await
 }

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use jobs::scan::screening::{Finding, Screened, screen};
 use protocol::models::Source;
 use serde::Serialize;
@@ -15,10 +13,8 @@ use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::query::NoQuery;
 
 use crate::messages::{self, Content, MESSAGES_MAX};
 
@@ -62,13 +58,11 @@ struct OpenAiModeration {
 #[utoipa::path(post, path = "/openai/v1/moderations", tag = "openai", operation_id = "openai_moderations",
     responses((status = 200, description = "A result per text", body = OpenAiModerations)))]
 pub(super) async fn create(
-    State(app): State<App>,
+    app: App,
     caller: Caller<SCAN>,
-    _: NoQuery,
     Extension(context): Extension<Arc<Context>>,
-    idempotency: Idempotency,
     body: Json<Moderate>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Content { texts, has_other_parts } = body.value.0;
     if has_other_parts || !(1..=MESSAGES_MAX).contains(&texts.len()) {
         let detail = format!("must have 1 to {MESSAGES_MAX} texts and nothing else");
@@ -76,7 +70,7 @@ pub(super) async fn create(
     }
     let texts: Vec<_> =
         texts.iter().map(|text| Screened { source: Some(Source::Prompt), text }).collect();
-    let (written, findings) = screen(&app, &caller, &idempotency, body.digests, &texts).await?;
+    let (written, findings) = screen(&app, &caller, body.digests, &texts).await?;
     let moderations = OpenAiModerations {
         id: format!("modr-{}", context.request_id),
         model: "skep",

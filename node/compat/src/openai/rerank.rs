@@ -1,8 +1,6 @@
 //! `POST /openai/v1/rerank`: orders texts by how well they fit a question, in the shape that Cohere and Jina use.
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use documents::search::{metering, question, sent_texts};
 use protocol::models::RERANKER;
 use protocol::windows::CHARACTERS_MAX;
@@ -10,11 +8,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 use crate::messages::Content;
@@ -78,16 +74,10 @@ struct OpenAiRanked {
 #[utoipa::path(post, path = "/openai/v1/rerank", tag = "openai", operation_id = "openai_rerank",
     responses((status = 200, description = "The texts, by their position", body = OpenAiRanking),
         (status = 409, response = ProblemResponse)))]
-pub(super) async fn rerank(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Rerank>,
-) -> Result<Response, Problem> {
+pub(super) async fn rerank(app: App, caller: Caller<SCAN>, body: Json<Rerank>) -> HttpResult {
     let Rerank { question, documents, top_n, returns_documents } = body.value;
     let texts = texts_of(&documents)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let compute = async |grant| {
         let (written, scores) =
             sent_texts::rerank(&app, &caller, &write, grant, &question, &texts).await?;
@@ -101,8 +91,7 @@ pub(super) async fn rerank(
         results.truncate(top_n);
         Ok(written.respond(StatusCode::OK, &OpenAiRanking { model: RERANKER, results }))
     };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(metering::demand());
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     once.respond(compute).await
 }
 

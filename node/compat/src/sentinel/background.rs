@@ -2,13 +2,11 @@
 
 use actors::jobs::WorkerLoad;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::{Method, StatusCode};
-use axum::response::{IntoResponse as _, Response};
-use jobs::copies;
+use axum::response::IntoResponse as _;
 use jobs::inputs::Inputs;
 use jobs::submission::{Submit, callback_secret, callback_url};
-use jobs::{Named, kept_until, result_lines, results, unread};
+use jobs::{Named, copies, kept_until, result_lines, results, unread};
 use protocol::features::Feature;
 use protocol::jobs::{Blob, Job, JobType, Status};
 use protocol::records::timers::Timer;
@@ -18,17 +16,15 @@ use serde::{Deserialize, Serialize};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::fields::priorities;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Query, Read, Segments};
+use web::query::{Query, Read, Segments};
 use web::reads::{self, Fetched};
 use web::signed::Origin;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     status_route()
         .with(handler!(scan), Guards::closed_by(&[Feature::Jobs]))
@@ -102,14 +98,8 @@ impl Collection for JobFiles {
     operation_id = "scan_files",
     responses((status = 202, description = "Accepted as the job `job_id`", body = api::uploads::AsyncScan),
         (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn scan(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<ScanFiles>,
-) -> Result<Response, Problem> {
-    submit_files(app, caller, &idempotency, body).await
+async fn scan(app: App, caller: Caller<JOBS_WRITE>, body: Json<ScanFiles>) -> HttpResult {
+    submit_files(app, caller, body).await
 }
 
 /// Scan uploaded files in the background, with the status of `SentinelDF`
@@ -118,24 +108,17 @@ async fn scan(
     responses((status = 200, description = "Accepted as the job `job_id`", body = api::uploads::AsyncScan),
         (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
 async fn scan_below_prefix(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<ScanFiles>,
-) -> Result<Response, Problem> {
-    let mut response = submit_files(app, caller, &idempotency, body).await?;
+) -> HttpResult {
+    let mut response = submit_files(app, caller, body).await?;
     *response.status_mut() = StatusCode::OK;
     Ok(response)
 }
 
-async fn submit_files(
-    app: App,
-    caller: Caller<JOBS_WRITE>,
-    idempotency: &Idempotency,
-    body: Json<ScanFiles>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(idempotency, body.digests);
+async fn submit_files(app: App, caller: Caller<JOBS_WRITE>, body: Json<ScanFiles>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let ScanFiles { job: job_id, mut inputs, mut submit } = body.value;
     let id = JobId::parse(&job_id).map_err(|_| Problem::not_found())?;
     inputs.upload = Some(id);
@@ -164,12 +147,7 @@ async fn submit_files(
     accepted(&app, caller.tenant, job_id, written)
 }
 
-fn accepted(
-    app: &App,
-    tenant: TenantId,
-    job_id: String,
-    written: CommittedWrite,
-) -> Result<Response, Problem> {
+fn accepted(app: &App, tenant: TenantId, job_id: String, written: CommittedWrite) -> HttpResult {
     let Reply::Job(job) = &written.reply else { return Err(Code::Internal.into()) };
     let per_s: f64 =
         app.system.workers.near_loads().values().map(WorkerLoad::documents_per_s).sum();
@@ -187,15 +165,14 @@ fn accepted(
 #[utoipa::path(get, path = STATUS, tag = "scan",
     operation_id = "scan_status",
     params(("id" = String, Path, description = "The job"), Query<Read<()>>),
-    responses((status = 200, description = "The status", body = api::uploads::AsyncScanStatus),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The status", body = api::uploads::AsyncScanStatus)))]
 async fn status(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     origin: Origin,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let tenant = caller.tenant;
     let Fetched { value: job, served, .. } =

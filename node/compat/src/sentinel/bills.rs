@@ -1,8 +1,7 @@
 //! `SentinelDF`'s `/v1/billing`. skep keeps no card, so a subscription or a charge gives the page on which to pay.
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use billing::payments::Order;
 use billing::provider::Provider;
 use billing::reports;
@@ -16,14 +15,12 @@ use protocol::usage::{Period, Usage};
 use serde_json::{Map, Value, json};
 use web::app::App;
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::reads;
-use web::records::internal;
 
 use crate::checkout::{Tier, buy};
 
@@ -44,11 +41,7 @@ pub(super) fn operations() -> Operations {
 /// The usage of this month and its quota
 #[utoipa::path(get, path = "/sentineldf/v1/billing/usage", tag = "facades", operation_id = "sentineldf_billing_usage",
     responses((status = 200, description = "`current_usage`, `quota` and `subscription_tier`", body = Value)))]
-async fn usage(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    _: NoQuery,
-) -> Result<axum::Json<Value>, Problem> {
+async fn usage(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Value>, Problem> {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let report = app.fetch(reads::usage(tenant.id, Period::CurrentMonth)).await?.value;
     let total = report.limit.or_else(|| quota_of(&tenant.plan)).unwrap_or(api::keys::UNLIMITED);
@@ -77,7 +70,7 @@ impl FromQuery for Months {
     operation_id = "sentineldf_billing_history", params(Query<Months>),
     responses((status = 200, description = "`history` and `subscription_tier`", body = Value)))]
 async fn history(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Months(count)): Query<Months>,
 ) -> Result<axum::Json<Value>, Problem> {
@@ -90,7 +83,7 @@ async fn history(
 #[utoipa::path(get, path = "/sentineldf/v1/billing/pricing", tag = "operations",
     operation_id = "operations_sentineldf_pricing",
     responses((status = 200, description = "`tiers` and `currency`", body = Value)))]
-async fn pricing(State(app): State<App>, _: NoQuery) -> Result<axum::Json<Value>, Problem> {
+async fn pricing(app: App, _: NoQuery) -> Result<axum::Json<Value>, Problem> {
     let tier = |plan: &Plan| {
         let overage = plan.rate(Unit::of(Meter::Documents)).highest_micros() as f64 / 1e6;
         let quota = quota_of(plan).map_or_else(|| "unlimited".into(), Value::from);
@@ -108,14 +101,8 @@ async fn pricing(State(app): State<App>, _: NoQuery) -> Result<axum::Json<Value>
 #[utoipa::path(post, path = "/sentineldf/v1/billing/subscribe", tag = "facades", operation_id = "sentineldf_subscribe",
     responses((status = 200, description = "`subscription` with its `checkout_url`", body = Value),
         (status = 409, response = ProblemResponse)))]
-async fn subscribe(
-    State(app): State<App>,
-    payer: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Tier>,
-) -> Result<Response, Problem> {
-    let (written, payment) = buy(&app, &payer, &idempotency, body).await?;
+async fn subscribe(app: App, payer: Caller<KEYS_WRITE>, body: Json<Tier>) -> HttpResult {
+    let (written, payment) = buy(&app, &payer, body).await?;
     let subscription = json!({"subscription_id": payment.id, "status": payment.status, "checkout_url": payment.url});
     let fields = json!({"success": true, "subscription": subscription, "new_tier": payment.plan, "new_quota": null});
     Ok(written.respond(StatusCode::OK, &fields))
@@ -125,13 +112,7 @@ async fn subscribe(
 #[utoipa::path(post, path = "/sentineldf/v1/billing/charge", tag = "facades", operation_id = "sentineldf_charge",
     responses((status = 200, description = "`charged`, `reason` and `checkout_url`", body = Value),
         (status = 409, response = ProblemResponse)))]
-async fn charge(
-    State(app): State<App>,
-    payer: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
+async fn charge(app: App, payer: Caller<KEYS_WRITE>, body: Json<Empty>) -> HttpResult {
     let tenant = payer.tenant;
     let all = invoices(&app, tenant).await?;
     let Some(open) = all.iter().rfind(|invoice| invoice.status == Status::Open) else {
@@ -146,7 +127,7 @@ async fn charge(
         invoice: Some(id),
         plan: None,
     };
-    let write = payer.idempotent_write(&idempotency, body.digests);
+    let write = payer.idempotent_write(body.digests);
     let (written, payment) = order.place(&app, &payer, &write, StatusCode::OK).await?;
     let payment = payment.shown();
     let fields = json!({"charged": false, "reason": "the payment waits at checkout_url", "checkout_url": payment.url,
@@ -158,13 +139,11 @@ async fn charge(
 #[utoipa::path(get, path = "/sentineldf/v1/billing/invoice/{year}/{month}", tag = "facades",
     operation_id = "sentineldf_invoice",
     params(("year" = u32, Path, description = "The year"), ("month" = u32, Path, description = "1 to 12")),
-    responses((status = 200, description = "`invoice` with `usage` and `charges`", body = Value),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "`invoice` with `usage` and `charges`", body = Value)))]
 async fn invoice(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     path: Result<Segments<(u32, u32)>, Problem>,
-    _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     let Segments((year, number)) = path?;
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;

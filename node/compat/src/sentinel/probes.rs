@@ -5,11 +5,9 @@ use std::time::Instant;
 
 use actors::verdict::QUARANTINE_AT;
 use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use serde_json::{Value, json};
 use web::app::App;
-use web::error::Problem;
+use web::error::HttpResult;
 use web::metrics::Alias;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
@@ -75,7 +73,7 @@ async fn root(_: NoQuery) -> Json<Value> {
 /// How is this node, for clients of `SentinelDF`
 #[utoipa::path(get, path = "/sentineldf/health", tag = "operations", operation_id = "operations_sentineldf_health",
     responses((status = 200, description = "`status` is `ok` or `degraded`", body = Value)))]
-async fn health(State(app): State<App>, _: NoQuery) -> Json<Value> {
+async fn health(app: App, _: NoQuery) -> Json<Value> {
     let is_ready = app.http_state.status.checks().iter().all(|check| check.ok);
     let status = if is_ready { "ok" } else { "degraded" };
     Json(json!({
@@ -97,6 +95,6 @@ async fn config(_: NoQuery) -> Json<Value> {
 /// Metrics of this node under the names of `SentinelDF`
 #[utoipa::path(get, path = "/sentineldf/metrics", tag = "operations", operation_id = "operations_sentineldf_metrics",
     responses((status = 200, description = "Prometheus text format", body = String, content_type = "text/plain")))]
-async fn metrics(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+async fn metrics(app: App, _: NoQuery) -> HttpResult {
     app.http_state.metrics.page_as(METRICS, LABELS)
 }

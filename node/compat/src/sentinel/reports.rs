@@ -2,24 +2,20 @@
 //! server of the original that has `/v1` keeps none, so those routes do not pay for them.
 
 use axum::body::{Body, to_bytes};
-use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::openapi::ProblemResponse;
+use web::error::{HttpResult, Problem, internal};
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
-use web::records::internal;
+use web::query::Segments;
 use web::replies::NamedReply;
 
 const SCAN_OF_BATCH: &str = "scan of a batch";
 const MANIFEST_OF_BATCH: &str = "manifest of a batch";
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(report), Guards::READ)
 }
@@ -42,11 +38,7 @@ struct Report<'a> {
 }
 
 /// Keeps the response to a scan, if it has all verdicts.
-pub(super) async fn keep_scan(
-    app: &App,
-    caller: &Caller<SCAN>,
-    response: Response,
-) -> Result<Response, Problem> {
+pub(super) async fn keep_scan(app: &App, caller: &Caller<SCAN>, response: Response) -> HttpResult {
     #[derive(Deserialize)]
     struct Page {
         summary: api::scan::Summary,
@@ -78,14 +70,12 @@ pub(super) async fn keep_manifest(
 /// The verdicts and the manifest of a batch, for clients of `SentinelDF`
 #[utoipa::path(get, path = "/sentineldf/report/{id}", tag = "facades", operation_id = "sentineldf_report",
     params(("id" = String, Path, description = "The `batch_id` of a scan through `/sentineldf/scan`")),
-    responses((status = 200, description = "`results`, `summary` and `mbom`", body = Value),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "`results`, `summary` and `mbom`", body = Value)))]
 async fn report(
-    State(app): State<App>,
+    app: App,
     caller: Caller<SCAN>,
     path: Result<Segments<(String,)>, Problem>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((batch,)) = path?;
     let batch_id = batch.as_str();
     let scan = NamedReply::new(&app, &caller, SCAN_OF_BATCH, batch_id)?.read().await?;

@@ -3,7 +3,7 @@
 
 use api::mbom::Mbom;
 use axum::body::{Body, to_bytes};
-use axum::extract::{MatchedPath, State};
+use axum::extract::MatchedPath;
 use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::mbom::Approve;
@@ -11,16 +11,12 @@ use jobs::scan::{Analyze, Scan};
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
-use web::records::internal;
 
 use super::reports;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     let mut operations = Operations::new();
     for route in [handler!(scan), handler!(analyze), handler!(mbom)] {
@@ -60,18 +56,11 @@ impl FromShape for Results {
 /// Score documents for attacks, for clients of `SentinelDF`
 #[utoipa::path(post, path = "/sentineldf/v1/scan", tag = "facades", operation_id = "sentineldf_scan",
     responses((status = 200, description = "A verdict per document", body = api::scan::ScanAnswer)))]
-async fn scan(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    route: MatchedPath,
-    idempotency: Idempotency,
-    body: Json<Scan>,
-) -> Result<Response, Problem> {
+async fn scan(app: App, caller: Caller<SCAN>, route: MatchedPath, body: Json<Scan>) -> HttpResult {
     if !body.value.has_page() {
         return Err(Problem::malformed("the page is out of range"));
     }
-    let response = body.value.respond(&app, &caller, &idempotency, body.digests).await?;
+    let response = body.value.respond(&app, &caller, body.digests).await?;
     if !is_of_demo_server(&route) {
         return Ok(response);
     }
@@ -84,7 +73,7 @@ fn is_of_demo_server(route: &MatchedPath) -> bool {
 }
 
 /// Turns each reason such as `model.prompt_injection` into `model: prompt injection`.
-async fn in_words(response: Response) -> Result<Response, Problem> {
+async fn in_words(response: Response) -> HttpResult {
     let (head, body) = response.into_parts();
     let body = to_bytes(body, usize::MAX).await.map_err(internal)?;
     let mut answer: Value = serde_json::from_slice(&body).map_err(internal)?;
@@ -101,18 +90,16 @@ async fn in_words(response: Response) -> Result<Response, Problem> {
 #[utoipa::path(post, path = "/sentineldf/v1/analyze", tag = "facades", operation_id = "sentineldf_analyze",
     responses((status = 200, description = "A verdict per text", body = api::scan::AnalyzeAnswer)))]
 async fn analyze(
-    State(app): State<App>,
+    app: App,
     caller: Caller<SCAN>,
-    _: NoQuery,
     route: MatchedPath,
-    idempotency: Idempotency,
     body: Json<Texts>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Texts(analyze) = body.value;
     if analyze.texts.is_empty() {
         return Err(Problem::malformed("the list of texts cannot be empty"));
     }
-    let response = analyze.respond(&app, &caller, &idempotency, body.digests).await?;
+    let response = analyze.respond(&app, &caller, body.digests).await?;
     if is_of_demo_server(&route) { in_words(response).await } else { Ok(response) }
 }
 
@@ -120,18 +107,16 @@ async fn analyze(
 #[utoipa::path(post, path = "/sentineldf/v1/mbom", tag = "facades", operation_id = "sentineldf_mbom",
     responses((status = 200, description = "The fields of the original, and the signed `manifest`", body = Value)))]
 async fn mbom(
-    State(app): State<App>,
+    app: App,
     caller: Caller<SCAN>,
-    _: NoQuery,
     route: MatchedPath,
-    idempotency: Idempotency,
     body: Json<Results>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Results(approve) = body.value;
     if approve.results.is_empty() {
         return Err(Problem::malformed("the list of results cannot be empty"));
     }
-    let (written, signed) = approve.run(&app, &caller, &idempotency, body.digests).await?;
+    let (written, signed) = approve.run(&app, &caller, body.digests).await?;
     let manifest: Mbom = serde_json::from_slice(&signed).map_err(internal)?;
     let approval = approval(&manifest);
     if is_of_demo_server(&route) {

@@ -1,19 +1,17 @@
 //! `POST /v1/keys/users`: the sign-up of `SentinelDF`, which asks for no password.
 
 use api::people::SignedUp;
-use axum::extract::State;
 use people::SecretBody;
 use protocol::Name;
 use serde_json::{Value, json};
 use web::app::App;
 use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::idempotency::IdempotencyKey;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(sign_up), Guards::OPEN)
 }
@@ -50,9 +48,9 @@ impl FromShape for NewUser {
         (status = 404, response = ProblemResponse),
         (status = 429, response = ProblemResponse)))]
 async fn sign_up(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<NewUser>,
 ) -> Result<axum::Json<Value>, Problem> {
     let NewUser { tenant, email } = body.value;

@@ -1,18 +1,15 @@
 //! Usage for the dashboard and the examples of `SentinelDF`. They compute with the quota, so it is always a number.
 
 use api::keys::UNLIMITED;
-use axum::extract::State;
-use axum::response::Response;
 use protocol::usage::{Period, Report};
 use serde_json::json;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
-use web::error::Problem;
+use web::error::HttpResult;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Query, UsageQuery};
+use web::query::{Query, UsageQuery};
 use web::reads;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     dashboard_route().with(handler!(of_period), Guards::READ.while_suspended())
 }
@@ -25,11 +22,7 @@ pub(super) fn dashboard_route() -> Operations {
 /// Usage of the current month, in the form of the published dashboard
 #[utoipa::path(get, path = "/v1/usage/me", tag = "facades", operation_id = "usage_dashboard",
     responses((status = 200, description = "Calls, documents, quota and cost", body = Value)))]
-async fn dashboard(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn dashboard(app: App, caller: Caller<USAGE_READ>) -> HttpResult {
     let fetched = app.fetch(reads::usage(caller.tenant, Period::CurrentMonth)).await?;
     Ok(fetched.render(|Report { usage, limit, remaining, .. }, _| {
         let used = limit.map_or(0.0, |limit| usage.units as f64 / limit.max(1) as f64);
@@ -46,10 +39,10 @@ async fn dashboard(
     params(Query<UsageQuery>),
     responses((status = 200, description = "Usage", body = api::usage::Usage)))]
 async fn of_period(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(UsageQuery(period)): Query<UsageQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let fetched = app.fetch(reads::usage(caller.tenant, period)).await?;
     Ok(fetched.render(|mut report, _| {
         report.limit.get_or_insert(UNLIMITED);

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use billing::payments::{Order, Payment};
 use billing::webhook::{self, Amount};
@@ -15,8 +14,7 @@ use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
@@ -53,14 +51,8 @@ impl FromShape for NewPayment {
 #[utoipa::path(post, path = "/smartcompute/create-payment", tag = "facades", operation_id = "smartcompute_create_payment",
     responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value),
         (status = 409, response = ProblemResponse)))]
-async fn create(
-    State(app): State<App>,
-    payer: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<NewPayment>,
-) -> Result<Response, Problem> {
-    let write = payer.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<NewPayment>) -> HttpResult {
+    let write = payer.idempotent_write(body.digests);
     let (written, payment) = body.value.0.place(&app, &payer, &write, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &shown(payment)))
 }
@@ -68,13 +60,11 @@ async fn create(
 /// `SmartCompute`: one payment
 #[utoipa::path(get, path = "/smartcompute/payment/{id}", tag = "facades", operation_id = "smartcompute_payment",
     params(("id" = String, Path, description = "The payment")),
-    responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     path: Result<Segments<(String,)>, Problem>,
-    _: NoQuery,
 ) -> Result<axum::Json<Value>, Problem> {
     Ok(axum::Json(shown(Payment::find(&app, caller.tenant, &path?.0.0).await?.0)))
 }
@@ -82,11 +72,7 @@ async fn get(
 /// `SmartCompute`: the number of payments by status
 #[utoipa::path(get, path = "/smartcompute/status/payments", tag = "facades", operation_id = "smartcompute_payments",
     responses((status = 200, description = "`total_payments` and `status_breakdown`", body = Value)))]
-async fn summary(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    _: NoQuery,
-) -> Result<axum::Json<Value>, Problem> {
+async fn summary(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Value>, Problem> {
     let all = app.all_records::<Payment>(caller.tenant, None).await?;
     let total = all.len();
     let mut counts = BTreeMap::<_, u64>::new();
@@ -104,7 +90,7 @@ async fn summary(
     responses((status = 200, description = "`status` and `applied`", body = Value),
         (status = 401, response = ProblemResponse)))]
 async fn event(
-    State(app): State<App>,
+    app: App,
     Extension(context): Extension<Arc<Context>>,
     _: NoQuery,
     request: Request,

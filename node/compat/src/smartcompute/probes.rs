@@ -2,10 +2,9 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::response::Response;
 use serde_json::{Value, json};
 use web::app::App;
-use web::error::Problem;
+use web::error::HttpResult;
 use web::metrics::Alias;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
@@ -31,7 +30,6 @@ const LABELS: &[Alias] = &[
     Alias { native: "type", foreign: "analysis_type" },
 ];
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(health), Guards::OPEN).with(handler!(metrics), Guards::OPEN)
 }
@@ -40,7 +38,7 @@ pub(super) fn operations() -> Operations {
 #[utoipa::path(get, path = "/smartcompute/health", tag = "operations",
     operation_id = "operations_smartcompute_health",
     responses((status = 200, description = "The fields of `/health`, and an empty queue", body = Value)))]
-async fn health(State(app): State<App>, query: NoQuery) -> Json<Value> {
+async fn health(app: App, query: NoQuery) -> Json<Value> {
     let Json(health) = web::health::health(State(app.http_state.clone()), query).await;
     let mut fields = json!(health);
     // A request of this interface is complete when it is acknowledged.
@@ -53,6 +51,6 @@ async fn health(State(app): State<App>, query: NoQuery) -> Json<Value> {
 #[utoipa::path(get, path = "/smartcompute/metrics", tag = "operations",
     operation_id = "operations_smartcompute_metrics",
     responses((status = 200, description = "Prometheus text format", body = String, content_type = "text/plain")))]
-async fn metrics(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+async fn metrics(app: App, _: NoQuery) -> HttpResult {
     app.http_state.metrics.page_as(METRICS, LABELS)
 }

@@ -6,10 +6,9 @@
 
 use api::List;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::audit::{
@@ -23,10 +22,10 @@ use protocol::{Digest, GroupId, KeyId, TenantId};
 use raft::state_machine::audit;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, Operator};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::history::{Listing, Rows, Words};
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, time};
+use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read, time};
 use web::reads::{self, Fetched};
 use web::served::Served;
 
@@ -38,7 +37,6 @@ const NDJSON: HeaderValue = HeaderValue::from_static("application/x-ndjson");
 /// Records that an export reads at a time.
 const CHUNK: u32 = 200;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ.while_suspended())
@@ -103,10 +101,10 @@ fn statuses(text: &str) -> Result<(u16, u16), &'static str> {
         description = "A page. A filter that holds for few of many records may fill it in part, or \
             not at all: `next_cursor` goes on")))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<AUDIT_READ>,
     Query(Read { query: wanted, consistency }): Query<Read<AuditQuery>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     listed(&app, caller.tenant, LIST, (&wanted, consistency)).await
 }
 
@@ -117,11 +115,7 @@ async fn list(
     responses((status = 200, body = List<api::audit::Record>,
         description = "A page. A filter that holds for few of many records may fill it in part, or \
             not at all: `next_cursor` goes on")))]
-async fn cluster_list(
-    State(app): State<App>,
-    _: Operator,
-    Query(wanted): Query<AuditQuery>,
-) -> Result<Response, Problem> {
+async fn cluster_list(app: App, _: Operator, Query(wanted): Query<AuditQuery>) -> HttpResult {
     listed(&app, TenantId::CLUSTER, CLUSTER_LIST, (&wanted, Consistency::Linearizable)).await
 }
 
@@ -130,7 +124,7 @@ async fn listed(
     tenant: TenantId,
     route: &str,
     (AuditQuery { page, filter, words }, consistency): (&AuditQuery, Consistency),
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let listing =
         Listing { app, tenant, list: History::Audit, page, words: words.as_ref(), consistency };
     let rows = listing.rows_per_read();
@@ -230,10 +224,10 @@ impl FromQuery for ExportQuery {
         A line of the type `start` comes first if retention has dropped records",
         body = String, content_type = "application/x-ndjson")))]
 async fn export(
-    State(app): State<App>,
+    app: App,
     caller: Caller<AUDIT_READ>,
     Query(query): Query<ExportQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     exported(app, caller.tenant, query).await
 }
 
@@ -242,15 +236,11 @@ async fn export(
     operation_id = "audit_cluster_export",
     responses((status = 200, description = "An `AuditRecord` per line, and a `Checkpoint` at the end",
         body = String, content_type = "application/x-ndjson")))]
-async fn cluster_export(
-    State(app): State<App>,
-    _: Operator,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn cluster_export(app: App, _: Operator) -> HttpResult {
     exported(app, TenantId::CLUSTER, ExportQuery::default()).await
 }
 
-async fn exported(app: App, tenant: TenantId, query: ExportQuery) -> Result<Response, Problem> {
+async fn exported(app: App, tenant: TenantId, query: ExportQuery) -> HttpResult {
     let first = chunk(&app, tenant, 0).await?;
     let start = start_of(&first);
     let end = checkpoint(&app, tenant, &first, start).await?;
@@ -349,7 +339,7 @@ async fn checkpoint(
 #[utoipa::path(get, path = "/admin/v1/trust", tag = "cluster",
     operation_id = "cluster_trust",
     responses((status = 200, description = "The public keys of the nodes", body = api::audit::Trust)))]
-async fn trust(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn trust(app: App, _: Operator) -> HttpResult {
     app.sync_map().await?;
     let map = app.map()?;
     let replicas = map.nodes.len().min(protocol::nodes::REPLICAS);

@@ -2,9 +2,8 @@
 
 use api::List;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::addresses::Addresses;
 use protocol::keys::{
     ApiKey, Command, Key, KeyBudget, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes,
@@ -14,13 +13,12 @@ use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use web::app::App;
 use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE};
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::fields::{future, ip_allow};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
+use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::reads::{self, Fetched};
 
 use crate::bodies::one_override;
@@ -32,7 +30,6 @@ const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
 const OVERLAP_S_MAX: u64 = 86_400;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     published_routes()
         .with(handler!(me), Guards::READ.while_suspended())
@@ -130,10 +127,10 @@ impl FromQuery for Named {
     params(Query<Read<()>>),
     responses((status = 200, description = "Tenant, key and limits", body = api::tenants::Me)))]
 async fn me(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = caller.tenant;
     let Some(key) = caller.key() else {
         return Err(Problem::malformed("an operator is not a tenant's key; use /v1/tenants"));
@@ -162,14 +159,8 @@ async fn me(
 #[utoipa::path(post, path = LIST, tag = "keys",
     operation_id = "keys_create",
     responses((status = 201, description = "The key, shown once", body = api::keys::NewKey)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
-    make(&app, &caller, &idempotency, body.digests, body.value, StatusCode::CREATED).await
+async fn create(app: App, caller: Caller<KEYS_WRITE>, body: Json<Create>) -> HttpResult {
+    make(&app, &caller, body.digests, body.value, StatusCode::CREATED).await
 }
 
 /// Make a key, in the form of the published client
@@ -178,27 +169,25 @@ async fn create(
     params(Query<Named>),
     responses((status = 200, description = "The key, shown once", body = api::keys::NewKey)))]
 async fn create_named(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     Query(Named(name)): Query<Named>,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let overrides = KeyOverrides::default();
     let wanted = Create { name, scopes: None, overrides, expires_at: None, ip_allow: None };
-    make(&app, &caller, &idempotency, body.digests, wanted, StatusCode::OK).await
+    make(&app, &caller, body.digests, wanted, StatusCode::OK).await
 }
 
 async fn make(
     app: &App,
     caller: &Caller<KEYS_WRITE>,
-    idempotency: &Idempotency,
     body: BodyDigests,
     wanted: Create,
     status: StatusCode,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Create { name, scopes, overrides, expires_at, ip_allow } = wanted;
-    let write = caller.idempotent_write(idempotency, body);
+    let write = caller.idempotent_write(body);
     let scopes = scopes.unwrap_or_else(|| caller.scopes());
     if !caller.scopes().covers(scopes) {
         return Err(web::app::refused(Refusal::ScopesExceeded));
@@ -224,17 +213,14 @@ async fn make(
 #[utoipa::path(post, path = "/v1/keys/{id}/rotate", tag = "keys",
     operation_id = "keys_rotate",
     params(("id" = u32, Path, description = "The key that is replaced")),
-    responses((status = 201, description = "The new key, shown once", body = api::keys::NewKey),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 201, description = "The new key, shown once", body = api::keys::NewKey)))]
 async fn rotate(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     path: Result<Segments<(KeyId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Rotate>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((key,)) = path?;
     check_rotation(&app, &caller, key).await?;
     let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
@@ -282,7 +268,7 @@ async fn secret(
     command: Command,
     api_key: &ApiKey,
     status: StatusCode,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let command = protocol::Command::Key(caller.tenant, command);
     let response = app.propose(caller.tenant, command, write, Some(api_key.text()), status).await?;
     let written = response.written()?;
@@ -306,10 +292,10 @@ async fn secret(
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::keys::Key>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     Query(Read { query: page, consistency }): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let scope = caller.tenant.to_string();
     let cursors = app.cursors()?;
     let after = page.after(&cursors, &scope, LIST)?;
@@ -339,14 +325,13 @@ async fn list(
 #[utoipa::path(get, path = "/v1/keys/{id}", tag = "keys",
     operation_id = "keys_get",
     params(("id" = u32, Path, description = "The key"), Query<Read<()>>),
-    responses((status = 200, description = "The key", body = api::keys::Key),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The key", body = api::keys::Key)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     path: Result<Segments<(KeyId,)>, Problem>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((key,)) = path?;
     // Ids begin with 1, so there is one before it.
     let before = KeyId(key.0.saturating_sub(1));
@@ -361,16 +346,13 @@ async fn get(
 #[utoipa::path(delete, path = "/v1/keys/{id}", tag = "keys",
     operation_id = "keys_revoke",
     params(("id" = u32, Path, description = "The key")),
-    responses((status = 200, description = "No node accepts it any more", body = api::keys::Deleted),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "No node accepts it any more", body = api::keys::Deleted)))]
 async fn revoke(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     path: Result<Segments<(KeyId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((key,)) = path?;
     let command = protocol::Command::Key(caller.tenant, Command::Revoke(key));
     let response = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;

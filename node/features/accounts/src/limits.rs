@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use actors::key_cache::{Admitted, CachedKey, SpendOutcome, TightestLimit};
 use api::List;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::limits::{Command, Policies, Policy, Scope};
@@ -13,12 +12,11 @@ use protocol::versions::ProtocolRange;
 use protocol::{Reply, Time};
 use web::app::{App, refused, unanswered};
 use web::auth::{self, ANY, Caller, RequestHead};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::limit_headers::{NEVER_MS, Tightest, announce, reset_s};
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Query, Read};
+use web::query::{Query, Read};
 use web::reads;
 use web::served::Served;
 
@@ -45,7 +43,6 @@ const SPENDING: [(&str, bool); 5] = [
     (JOBS, true),
 ];
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(check), Guards::WRITE)
@@ -95,24 +92,17 @@ impl FromShape for Explain {
 #[utoipa::path(post, path = "/v1/limits/check", tag = "limits",
     operation_id = "limits_check",
     responses((status = 200, description = "They were spent", body = api::limits::Checked)))]
-async fn check(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-    head: RequestHead,
-    idempotency: Idempotency,
-    body: Json<Check>,
-) -> Result<Response, Problem> {
+async fn check(app: App, caller: Caller<ANY>, head: RequestHead, body: Json<Check>) -> HttpResult {
     let Check { units, policy } = body.value;
     let Some(key) = caller.key().cloned() else { return Err(no_key()) };
     possible(&key, units, policy)?;
     if policy == Some(Policy::UserRate) {
         app.check_protocol(ProtocolRange::PEOPLE)?;
     }
-    if idempotency.key().is_none() && policy.is_none() {
+    if caller.idempotency_key.get().is_none() && policy.is_none() {
         return warm(&app, key, units, &head).await;
     }
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let command = Command::Check { key: key.key, units, policy };
     let command = protocol::Command::Limits(caller.tenant, command);
     let result = app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?;
@@ -128,12 +118,7 @@ async fn check(
 }
 
 /// Admits the check from the key cache of this node, or else asks the owner.
-async fn warm(
-    app: &App,
-    mut key: Arc<CachedKey>,
-    units: u64,
-    head: &RequestHead,
-) -> Result<Response, Problem> {
+async fn warm(app: &App, mut key: Arc<CachedKey>, units: u64, head: &RequestHead) -> HttpResult {
     for _ in 0..RETRIES_MAX {
         match app.system.key_cache.spend(&key, units).await {
             SpendOutcome::Here(admitted) => return Ok(here(&key, &admitted)),
@@ -208,10 +193,10 @@ fn possible(key: &CachedKey, units: u64, policy: Option<Policy>) -> Result<(), P
     params(Query<Read<()>>),
     responses((status = 200, description = "Every limit in force", body = List<api::limits::Limit>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let key = caller.key().map(|cached_key| cached_key.key);
     let fetched = app.fetch_with(reads::limits(caller.tenant, key), consistency).await?;
     Ok(fetched.render(|view, _| {
@@ -224,13 +209,7 @@ async fn list(
 #[utoipa::path(post, path = "/v1/limits/explain", tag = "limits",
     operation_id = "limits_explain",
     responses((status = 200, description = "Every rule, and why", body = api::limits::Explained)))]
-async fn explain(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-    _: Idempotency,
-    body: Json<Explain>,
-) -> Result<Response, Problem> {
+async fn explain(app: App, caller: Caller<ANY>, body: Json<Explain>) -> HttpResult {
     let Explain { route, counts_units, units } = body.value;
     let key = caller.key().map(|cached_key| cached_key.key);
     let price = caller.key().map_or(0, |cached_key| cached_key.tenant.plan.unit_price_micros());

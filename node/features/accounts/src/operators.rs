@@ -2,23 +2,20 @@
 
 use api::List;
 use api::keys::Deleted;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::operators::{Command, NewOperatorKey, OperatorKey, Right, Rights};
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Reply, Time, keys, nodes};
 use web::app::{App, unanswered};
 use web::auth::Operator;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::fields::future;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::operator(Right::All))
@@ -53,15 +50,9 @@ impl FromShape for Create {
 #[utoipa::path(post, path = "/admin/v1/keys", tag = "cluster",
     operation_id = "operator_keys_create",
     responses((status = 201, description = "The key, shown once", body = api::operators::NewOperatorKey)))]
-async fn create(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
+async fn create(app: App, operator: Operator, body: Json<Create>) -> HttpResult {
     app.check_protocol(ProtocolRange::CALLERS)?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let Create { name, rights, expires_at } = body.value;
     if !rights.has(Right::Read) {
         app.check_protocol(ProtocolRange::ADMISSION)?;
@@ -89,7 +80,7 @@ async fn create(
 #[utoipa::path(get, path = "/admin/v1/keys", tag = "cluster",
     operation_id = "operator_keys_list",
     responses((status = 200, description = "All of them", body = List<api::operators::OperatorKey>)))]
-async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn list(app: App, _: Operator) -> HttpResult {
     let keys = app.system.operators.list().await.map_err(|error| unanswered(&error))?;
     Ok(axum::Json(List::new(keys.iter().map(shown).collect(), None)).into_response())
 }
@@ -98,14 +89,8 @@ async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Respons
 #[utoipa::path(get, path = "/admin/v1/keys/{id}", tag = "cluster",
     operation_id = "operator_keys_get",
     params(("id" = u32, Path, description = "The key")),
-    responses((status = 200, description = "The key", body = api::operators::OperatorKey),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    _: Operator,
-    path: Result<Segments<(KeyId,)>, Problem>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The key", body = api::operators::OperatorKey)))]
+async fn get(app: App, _: Operator, path: Result<Segments<(KeyId,)>, Problem>) -> HttpResult {
     let Segments((id,)) = path?;
     let keys = app.system.operators.list().await.map_err(|error| unanswered(&error))?;
     let key = keys.iter().find(|key| key.id == id).ok_or_else(Problem::not_found)?;
@@ -117,15 +102,13 @@ async fn get(
     operation_id = "operator_keys_revoke",
     params(("id" = u32, Path, description = "The key")),
     responses((status = 200, description = "No node accepts it any more", body = Deleted),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn revoke(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Result<Segments<(KeyId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = operator.idempotent_write(BodyDigests::of_nothing());
     let Segments((id,)) = path?;
     app.check_protocol(ProtocolRange::CALLERS)?;
     let command = nodes::Command::Operator(Command::Revoke(id));

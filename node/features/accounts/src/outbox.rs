@@ -2,9 +2,7 @@
 
 use api::List;
 use api::outbox::OutboxMessage;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::features::Feature;
 use protocol::id::MessageId;
 use protocol::outbox::{self, Delivery, WebhookId};
@@ -13,19 +11,17 @@ use protocol::{Reply, TenantId};
 use serde::Serialize;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{Empty, Json};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
+use web::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments};
 use web::reads;
 
 const LIST: &str = "/v1/outbox";
 /// Longest page. A message has up to 5 KB, and an answer between nodes is limited.
 const PAGE_MAX: usize = 100;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ)
@@ -51,10 +47,10 @@ impl FromQuery for Listing {
     params(Query<Read<Listing>>),
     responses((status = 200, description = "A page of at most 100", body = List<OutboxMessage>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(Read { query: Listing(state, page), consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     list_messages::<OutboxMessage>(
         &app,
         caller.tenant,
@@ -68,18 +64,15 @@ async fn list(
 #[utoipa::path(post, path = "/v1/outbox/{id}/retry", tag = "outbox",
     operation_id = "outbox_retry",
     params(("id" = String, Path, description = "The message")),
-    responses((status = 200, description = "It is pending", body = OutboxMessage),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is pending", body = OutboxMessage)))]
 async fn retry(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Result<Segments<(MessageId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     crate::webhook_rights::check_control(&app, &caller, WebhookId::of_message(id)).await?;
     let (written, delivery) = retry_message(&app, caller.tenant, id, &write).await?;
     Ok(written.respond(StatusCode::OK, &OutboxMessage::from(delivery)))
@@ -91,7 +84,7 @@ pub(super) async fn list_messages<T: From<Delivery> + Serialize>(
     tenant: TenantId,
     (route, state): (&str, outbox::State),
     Read { query: page, consistency }: Read<Page>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::OUTBOX)?;
     let cursors = app.cursors()?;
     let scope = tenant.to_string();

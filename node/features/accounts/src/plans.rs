@@ -1,9 +1,8 @@
 //! `/v1/plans`: operators manage plans, which set the limits, prices and features of tenants.
 
 use api::List;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::limits::Policy;
 use protocol::operators::Right;
 use protocol::plans::{LIMITS, Limits, Plan};
@@ -13,19 +12,13 @@ use protocol::{Name, Reply, nodes};
 use web::app::App;
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
-use web::error::{Code, Outcome, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Outcome, Problem};
 use web::json::Json;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::{Keyed, Segments};
 
 use crate::bodies::PutPlan;
 
-/// The plan name in the request path.
-type Named = Result<Segments<(Name,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::operator(Right::Monitor))
@@ -48,7 +41,7 @@ pub(crate) async fn find(app: &App, name: &Name) -> Result<Plan, Problem> {
 #[utoipa::path(get, path = "/v1/plans", tag = "plans",
     operation_id = "plans_list",
     responses((status = 200, description = "All of them", body = List<api::plans::Plan>)))]
-async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn list(app: App, _: Operator) -> HttpResult {
     app.sync_map().await?;
     let rows = app.map()?.plans.values().map(shown).collect();
     Ok(axum::Json(List::new(rows, None)).into_response())
@@ -58,16 +51,8 @@ async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Respons
 #[utoipa::path(get, path = "/v1/plans/{name}", tag = "plans",
     operation_id = "plans_get",
     params(("name" = String, Path, description = "The plan"), Conditions),
-    responses((status = 200, description = "The plan", body = api::plans::Plan),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    _: Operator,
-    path: Named,
-    _: NoQuery,
-    conditions: Conditions,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The plan", body = api::plans::Plan)))]
+async fn get(app: App, _: Operator, path: Keyed<Name>, conditions: Conditions) -> HttpResult {
     let Segments((name,)) = path?;
     app.sync_map().await?;
     let plan = app.map()?.plans.get(&name).cloned().ok_or_else(Problem::not_found)?;
@@ -81,14 +66,12 @@ async fn get(
         Conditions),
     responses((status = 200, description = "The plan as it is now", body = api::plans::Plan)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
-    path: Named,
-    _: NoQuery,
+    path: Keyed<Name>,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<PutPlan>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
     check_limits(&app, &plan.limits)?;
@@ -101,7 +84,7 @@ async fn put(
     };
     let if_version = conditions.bind(now).await?;
     let command = nodes::Command::SetPlan { plan, if_version };
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(command, &write, None, StatusCode::OK).await?;
     let Reply::Plan(plan) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));

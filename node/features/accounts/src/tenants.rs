@@ -1,8 +1,6 @@
 //! `/v1/tenants`: operators create, read, change and delete tenants.
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
 use protocol::erasure::TenantDeletion;
@@ -16,14 +14,13 @@ use web::app::{App, CommittedWrite, Proposed};
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
 use web::context::hashed;
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::first_key::FirstKey;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Query, Read, Segments};
-use web::records::internal;
+use web::query::{Query, Read, Segments};
 use web::served::NotInLog;
 use web::{domains, model_choice, reads};
 
@@ -40,7 +37,6 @@ const LIST: &str = "/v1/tenants";
 /// The tenant id in the request path.
 type Named = Result<Segments<(TenantId,)>, Problem>;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::operator(Right::Tenants))
@@ -60,14 +56,8 @@ pub(crate) fn operations() -> Operations {
     operation_id = "tenants_create",
     responses((status = 201, description = "The tenant, with its key", body = api::tenants::NewTenant),
         (status = 409, response = ProblemResponse)))]
-async fn create(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, operator: Operator, body: Json<Create>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let tenant = app.place_tenant(new_tenant_id(&app, &write)?, body.value.region.as_ref()).await?;
     let FirstKey { api_key, key } = FirstKey::new(&app, tenant)?;
     let Create { name, plan, mut overrides, domain, time_zone, region, ip_allow } = body.value;
@@ -143,16 +133,14 @@ fn new_tenant_id(app: &App, write: &IdempotentWrite) -> Result<TenantId, Problem
 #[utoipa::path(get, path = "/v1/tenants/{id}", tag = "tenants",
     operation_id = "tenants_get",
     params(("id" = String, Path, description = "The tenant"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The tenant", body = api::tenants::Tenant),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The tenant", body = api::tenants::Tenant)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((tenant,)) = path?;
     let fetched = app.fetch_with(reads::tenant(tenant), consistency).await?;
     let version = fetched.value.0.version;
@@ -168,15 +156,13 @@ async fn get(
     responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant),
         (status = 409, response = ProblemResponse)))]
 async fn update(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Update>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let Update { name, domain, time_zone, region, model, ip_allow } = body.value;
     if let Change::Set(Some(model)) = &model {
         model_choice::find(&app, model, "/model").await?;
@@ -227,15 +213,13 @@ async fn check_region(app: &App, tenant: TenantId, new: Option<&Name>) -> Result
         Conditions),
     responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
 async fn set_plan(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<SetPlan>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let SetPlan { plan, mut overrides } = body.value;
     overrides.iter_mut().try_for_each(|overrides| check_overrides(&app, overrides))?;
     let plan = Box::new(plans::find(&app, &plan).await?);
@@ -251,15 +235,13 @@ async fn set_plan(
         Conditions),
     responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
 async fn suspend(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let command = bound(&app, &path, &conditions, Command::Suspend).await?;
     change(&app, path, command, &write).await
 }
@@ -271,31 +253,24 @@ async fn suspend(
         Conditions),
     responses((status = 200, description = "The tenant as it is now", body = api::tenants::Tenant)))]
 async fn resume(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let command = bound(&app, &path, &conditions, Command::Resume).await?;
     change(&app, path, command, &write).await
 }
 
-async fn change(
-    app: &App,
-    path: Named,
-    command: Command,
-    write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+async fn change(app: &App, path: Named, command: Command, write: &IdempotentWrite) -> HttpResult {
     let Segments((tenant,)) = path?;
     let command = protocol::Command::Tenant(tenant, command);
     changed(app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?)
 }
 
-fn changed(written: CommittedWrite) -> Result<Response, Problem> {
+fn changed(written: CommittedWrite) -> HttpResult {
     let Reply::Tenant(tenant) = written.reply.clone() else {
         return Err(Problem::new(Code::Internal));
     };
@@ -310,15 +285,8 @@ fn changed(written: CommittedWrite) -> Result<Response, Problem> {
     params(("id" = String, Path, description = "The tenant"),
         Conditions),
     responses((status = 200, description = "It is gone", body = api::tenants::Deleted)))]
-async fn delete(
-    State(app): State<App>,
-    operator: Operator,
-    path: Named,
-    _: NoQuery,
-    conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn delete(app: App, operator: Operator, path: Named, conditions: Conditions) -> HttpResult {
+    let write = operator.idempotent_write(BodyDigests::of_nothing());
     let command = bound(&app, &path, &conditions, Command::Delete).await?;
     let is_stored = version(&app, &path).await?.is_some();
     let Segments((tenant,)) = path?;

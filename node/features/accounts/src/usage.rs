@@ -2,20 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
-use axum::response::Response;
 use protocol::billing::{self, Report};
 use protocol::time::Month;
 use protocol::usage::{By, DaysQuery};
 use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
-use web::error::Problem;
+use web::error::HttpResult;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query, Read, UsageQuery};
 use web::reads;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(usage), Guards::MONITOR.while_suspended())
@@ -28,10 +25,10 @@ pub(crate) fn operations() -> Operations {
     params(Query<Read<UsageQuery>>),
     responses((status = 200, description = "Usage", body = api::usage::Usage)))]
 async fn usage(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Read { query: UsageQuery(period), consistency }): Query<Read<UsageQuery>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let fetched = app.fetch_with(reads::usage(caller.tenant, period), consistency).await?;
     let mut meters = BTreeMap::new();
     if app.check_protocol(ProtocolRange::BILLING).is_ok() {
@@ -70,10 +67,10 @@ impl FromQuery for Days {
     params(Query<Read<Days>>),
     responses((status = 200, description = "The days with usage", body = api::usage::UsageDays)))]
 async fn days(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Read { query: Days { month, by }, consistency }): Query<Read<Days>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::USAGE_BY_DAY)?;
     let query = DaysQuery { tenant: caller.tenant, month, by };
     let fetched = app.fetch_with(reads::usage_days(query), consistency).await?;

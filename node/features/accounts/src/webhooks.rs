@@ -3,9 +3,7 @@
 use actors::outbox;
 use api::List;
 use api::records::Resource;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use base::pepper::Pepper;
 use base64::Engine as _;
@@ -23,14 +21,12 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, Empty, FromShape, Item, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::{NoQuery, Page, Query, Read, Segments};
-use web::records::internal;
+use web::query::{Keyed, Page, Query, Read, Segments};
 
 use crate::outbox::{list_messages, retry_message};
 use crate::webhook_rights::{check_control, check_events};
@@ -40,9 +36,6 @@ pub(crate) mod portable;
 const OVERLAP_S_DEFAULT: u64 = 86_400;
 const OVERLAP_S_MAX: u64 = 7 * 86_400;
 
-type Named = Result<Segments<(WebhookId,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::closed_by(&[Feature::Webhooks]))
@@ -143,14 +136,8 @@ impl NewSecret {
 #[utoipa::path(post, path = "/v1/webhooks", tag = "webhooks",
     operation_id = "webhooks_create",
     responses((status = 201, description = "The webhook with its secret", body = api::webhooks::Webhook)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Create { url, events, key } = body.value;
     app.check_url("/url", &url).await?;
     let NewSecret { text, sealed } = NewSecret::new(&app, caller.tenant, key)?;
@@ -183,7 +170,7 @@ async fn create(
 async fn controlled(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
-    path: Named,
+    path: Keyed<WebhookId>,
 ) -> Result<RecordKey, Problem> {
     let Segments((id,)) = path?;
     check_control(app, caller, id).await.map(|()| Webhook::key_of(id))
@@ -194,11 +181,7 @@ async fn controlled(
     operation_id = "webhooks_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::webhooks::Webhook>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<JOBS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Webhook>(caller.tenant, None, page).await
 }
 
@@ -206,16 +189,14 @@ async fn list(
 #[utoipa::path(get, path = "/v1/webhooks/{id}", tag = "webhooks",
     operation_id = "webhooks_get",
     params(("id" = String, Path, description = "The webhook"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The webhook", body = api::webhooks::Webhook),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The webhook", body = api::webhooks::Webhook)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
-    path: Named,
+    path: Keyed<WebhookId>,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Webhook>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
@@ -223,17 +204,14 @@ async fn get(
 #[utoipa::path(delete, path = "/v1/webhooks/{id}", tag = "webhooks",
     operation_id = "webhooks_delete",
     params(("id" = String, Path, description = "The webhook"), Conditions),
-    responses((status = 200, description = "It is deleted", body = api::webhooks::DeletedWebhook),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = api::webhooks::DeletedWebhook)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed<WebhookId>,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((id,)) = path?;
     check_control(&app, &caller, id).await?;
     let record = RecordId::of::<Webhook>(Webhook::key_of(id));
@@ -247,17 +225,14 @@ async fn delete(
 #[utoipa::path(post, path = "/v1/webhooks/{id}/pause", tag = "webhooks",
     operation_id = "webhooks_pause",
     params(("id" = String, Path, description = "The webhook")),
-    responses((status = 200, description = "It is paused", body = api::webhooks::Webhook),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is paused", body = api::webhooks::Webhook)))]
 async fn pause(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<WebhookId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let pause = |webhook: &mut Webhook| webhook.paused = Some("paused on request".to_owned());
     let record = controlled(&app, &caller, path).await?;
     app.change_record(&caller, record, &write, Cost::Free, pause).await
@@ -267,17 +242,14 @@ async fn pause(
 #[utoipa::path(post, path = "/v1/webhooks/{id}/resume", tag = "webhooks",
     operation_id = "webhooks_resume",
     params(("id" = String, Path, description = "The webhook")),
-    responses((status = 200, description = "It is active", body = api::webhooks::Webhook),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is active", body = api::webhooks::Webhook)))]
 async fn resume(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<WebhookId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let record = controlled(&app, &caller, path).await?;
     app.change_record(&caller, record, &write, Cost::Units(0), |webhook: &mut Webhook| {
         webhook.paused = None
@@ -289,17 +261,14 @@ async fn resume(
 #[utoipa::path(post, path = "/v1/webhooks/{id}/rotate", tag = "webhooks",
     operation_id = "webhooks_rotate",
     params(("id" = String, Path, description = "The webhook")),
-    responses((status = 200, description = "The webhook with its new secret", body = api::webhooks::Webhook),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The webhook with its new secret", body = api::webhooks::Webhook)))]
 async fn rotate(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<WebhookId>,
     body: Json<Rotate>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let record = controlled(&app, &caller, path).await?;
     // An owner of an earlier release would sign with the new secret alone.
     app.check_protocol(ProtocolRange::ADMISSION)?;
@@ -324,14 +293,13 @@ async fn rotate(
 #[utoipa::path(get, path = "/v1/webhooks/{id}/deliveries", tag = "webhooks",
     operation_id = "webhooks_deliveries",
     params(("id" = String, Path, description = "The webhook"), Query<Read<Page>>),
-    responses((status = 200, description = "A page of at most 100", body = List<api::webhooks::WebhookDelivery>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page of at most 100", body = List<api::webhooks::WebhookDelivery>)))]
 async fn deliveries(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
-    path: Named,
+    path: Keyed<WebhookId>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     app.record(caller.tenant, RecordId::of::<Webhook>(Webhook::key_of(id)), page.consistency)
         .await?;
@@ -349,17 +317,14 @@ async fn deliveries(
     operation_id = "webhooks_retry",
     params(("id" = String, Path, description = "The webhook"),
         ("delivery_id" = String, Path, description = "The delivery")),
-    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery)))]
 async fn retry(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Result<Segments<(WebhookId, MessageId)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((webhook, id)) = path?;
     if webhook != WebhookId::of_message(id) {
         return Err(Problem::not_found());
@@ -371,17 +336,14 @@ async fn retry(
 #[utoipa::path(post, path = "/v1/webhooks/deliveries/{delivery_id}/retry", tag = "webhooks",
     operation_id = "webhooks_retry_delivery",
     params(("delivery_id" = String, Path, description = "The delivery")),
-    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is pending", body = api::webhooks::WebhookDelivery)))]
 async fn retry_delivery(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Result<Segments<(MessageId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((id,)) = path?;
     send_again(&app, &caller, id, &write).await
 }
@@ -391,7 +353,7 @@ async fn send_again(
     caller: &Caller<JOBS_WRITE>,
     id: MessageId,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = caller.tenant;
     let found = app.find::<Webhook>(tenant, Webhook::key_of(WebhookId::of_message(id))).await?;
     let (webhook, _) = found.ok_or_else(Problem::not_found)?;
@@ -404,6 +366,6 @@ async fn send_again(
     Ok(written.respond(StatusCode::OK, &api::webhooks::WebhookDelivery::from(pending)))
 }
 
-fn key(path: Named) -> Result<RecordKey, Problem> {
+fn key(path: Keyed<WebhookId>) -> Result<RecordKey, Problem> {
     path.map(|Segments((id,))| Webhook::key_of(id))
 }

@@ -1,19 +1,17 @@
 //! `/v1/whoami`: returns the identity and the rights of the caller. It accepts any valid key.
 
 use api::whoami::{TenantOfKey, Whoami};
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::tenants::Tenant;
 use web::app::App;
 use web::auth::Principal;
-use web::error::Problem;
+use web::error::HttpResult;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 use web::reads;
 
 use crate::keys::scope_names;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(whoami), Guards::AUTHENTICATED)
 }
@@ -22,11 +20,7 @@ pub(crate) fn operations() -> Operations {
 #[utoipa::path(get, path = "/v1/whoami", tag = "keys",
     operation_id = "whoami",
     responses((status = 200, description = "Kind, name and rights of the key", body = Whoami)))]
-async fn whoami(
-    State(app): State<App>,
-    caller: Principal,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn whoami(app: App, caller: Principal, _: NoQuery) -> HttpResult {
     let cached = match caller {
         Principal::Operator(key) => {
             let caller = Whoami::Operator {

@@ -8,9 +8,7 @@ use std::time::Duration;
 use api::List;
 use api::analyses::Assessment;
 use api::records::{DeletedRecord, Resource, Versioned};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use base::metrics::metrics;
 use protocol::Time;
@@ -29,15 +27,13 @@ use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
-use web::error::{InvalidField, MISTAKES_MAX, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{HttpResult, InvalidField, MISTAKES_MAX, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::fields::priorities;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, contended, replacing};
-use web::query::{FromQuery, Keyed, NoQuery, Page, Parameters, Query, Read, key};
-use web::records::internal;
+use web::query::{FromQuery, Keyed, Page, Parameters, Query, Read, key};
 
 use crate::sources::{BadField, FINDING, Kind, Observation, Source};
 use serde_json::Value;
@@ -52,7 +48,6 @@ static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
 /// Maps a source to its lock. It is random, so that a tenant cannot choose names that share another tenant's lock.
 static TURN_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::closed_by(&[Feature::Analyses]))
@@ -279,14 +274,8 @@ fn invalid(mistakes: Vec<BadField>) -> Problem {
 #[utoipa::path(post, path = "/v1/analyses", tag = "analyses",
     operation_id = "analyses_create",
     responses((status = 201, description = "The analysis", body = api::analyses::Analysis)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Analyze>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Analyze>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let key = RecordKey::of_id(AnalysisId(clock::new_id().as_u128()));
     let (written, analysis) =
         body.value.run(&app, &caller, key, &write, StatusCode::CREATED).await?;
@@ -311,10 +300,10 @@ impl FromQuery for ByVerdict {
     params(Query<Read<ByVerdict>>),
     responses((status = 200, description = "A page", body = List<api::analyses::Analysis>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(Read { query: ByVerdict(index, query), consistency }): Query<Read<ByVerdict>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.list_records::<StoredAnalysis>(caller.tenant, index, Read { query, consistency }).await
 }
 
@@ -322,16 +311,14 @@ async fn list(
 #[utoipa::path(get, path = "/v1/analyses/{id}", tag = "analyses",
     operation_id = "analyses_get",
     params(("id" = String, Path, description = "The analysis"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The analysis", body = api::analyses::Analysis),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The analysis", body = api::analyses::Analysis)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<StoredAnalysis>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
@@ -341,10 +328,10 @@ async fn get(
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::analyses::AnalysisSource>)))]
 async fn sources(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.list_records::<Source>(caller.tenant, None, page).await
 }
 
@@ -352,16 +339,14 @@ async fn sources(
 #[utoipa::path(get, path = "/v1/sources/{name}", tag = "sources",
     operation_id = "sources_get",
     params(("name" = String, Path, description = "The source"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The source", body = api::analyses::AnalysisSource),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The source", body = api::analyses::AnalysisSource)))]
 async fn source(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Source>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
@@ -369,16 +354,13 @@ async fn source(
 #[utoipa::path(delete, path = "/v1/sources/{name}", tag = "sources",
     operation_id = "sources_delete",
     params(("name" = String, Path, description = "The source"), Conditions),
-    responses((status = 200, description = "They are deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "They are deleted", body = DeletedRecord)))]
 async fn delete_source(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     app.delete_record(&caller, RecordId::of::<Source>(key(path)?), &conditions, &write).await
 }

@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use axum::body::{Body, Bytes};
-use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use base::shares::{Permit, Pool};
 use futures::{TryStreamExt as _, stream};
 use protocol::operators::Right;
@@ -18,11 +17,10 @@ use raft::background::compute;
 use tracing::warn;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, JOBS_READ, Operator, USAGE_READ};
-use web::error::Problem;
+use web::error::{HttpResult, internal};
 use web::openapi::Binary;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query, time};
-use web::records::internal;
 use web::served::NotInLog;
 
 use crate::encoding::{Encoder, Format};
@@ -86,10 +84,10 @@ impl FromQuery for WithFlag {
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn questions(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(WithFlag(wanted, flag)): Query<WithFlag>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     caller.viewpoint(&app).await?.check_unlimited()?;
     let table = tables::questions(app.clone(), caller.tenant, wanted.times, flag);
     for_tenant(&app, &caller, table, wanted.format).await
@@ -101,10 +99,10 @@ async fn questions(
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn usage(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(wanted): Query<TableQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let table = tables::usage(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
 }
@@ -115,10 +113,10 @@ async fn usage(
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
 async fn audit(
-    State(app): State<App>,
+    app: App,
     caller: Caller<AUDIT_READ>,
     Query(wanted): Query<TableQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let table = tables::audit(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
 }
@@ -128,11 +126,7 @@ async fn audit(
     params(Query<TableQuery>),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
-async fn jobs(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(wanted): Query<TableQuery>,
-) -> Result<Response, Problem> {
+async fn jobs(app: App, caller: Caller<JOBS_READ>, Query(wanted): Query<TableQuery>) -> HttpResult {
     let table = tables::jobs(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
 }
@@ -142,11 +136,7 @@ async fn jobs(
     params(Query<TableQuery>, ("X-Tenant-Id" = Option<String>, Header, nullable = false, description = "It has no effect")),
     responses((status = 200, description = "The table",
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
-async fn models(
-    State(app): State<App>,
-    _: Operator,
-    Query(wanted): Query<TableQuery>,
-) -> Result<Response, Problem> {
+async fn models(app: App, _: Operator, Query(wanted): Query<TableQuery>) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
     respond(TenantId::CLUSTER, tables::models(app, wanted.times), wanted.format).await
 }
@@ -157,14 +147,14 @@ async fn for_tenant<const S: u8>(
     caller: &Caller<S>,
     table: Table,
     format: Format,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
     let mut response = respond(caller.tenant, table, format).await?;
     response.extensions_mut().insert(NotInLog);
     Ok(response)
 }
 
-async fn respond(tenant: TenantId, mut table: Table, format: Format) -> Result<Response, Problem> {
+async fn respond(tenant: TenantId, mut table: Table, format: Format) -> HttpResult {
     let place = RUNNING.take(tenant, 1, WAIT).await?;
     let mut encoder = Encoder::new(format, table.columns).map_err(internal)?;
     // A failure of the first page still gets its status.

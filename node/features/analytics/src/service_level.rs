@@ -1,15 +1,13 @@
 //! `GET /v1/service-level`: the availability and the latency that a tenant's requests have had.
 
 use api::service_level::{ServiceDay, ServiceLevel};
-use axum::extract::State;
-use axum::response::Response;
 use protocol::measures::{self, Measure};
 use protocol::time::{Month, date};
 use protocol::usage::Period;
 use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
-use web::error::Problem;
+use web::error::HttpResult;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Parameters, Query};
 use web::reads;
@@ -46,10 +44,10 @@ impl FromQuery for Months {
     params(Query<Months>),
     responses((status = 200, description = "The period and its days", body = ServiceLevel)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Months(period, (first, last))): Query<Months>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
     // A year has fewer days than a page has rows.
     let query =

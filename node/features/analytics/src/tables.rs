@@ -13,8 +13,8 @@ use protocol::prices::Urgency;
 use protocol::records::RecordKey;
 use protocol::{TenantId, Time};
 use web::app::App;
+use web::error::internal;
 use web::reads::{self, JobPage, JobRange};
-use web::records::internal;
 
 use crate::table::Kind::{Boolean, Date, Integer, Number, Text, Time as At};
 use crate::table::{Cell, Columns, Row, Table, row};

@@ -2,13 +2,11 @@
 
 use api::Money;
 use api::billing::{TenantCosts, meters};
-use axum::extract::State;
 use protocol::billing;
 use protocol::operators::Right;
 use web::app::App;
 use web::auth::Operator;
 use web::error::Problem;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{Query, Segments, UsageQuery};
 use web::reads;
@@ -22,10 +20,9 @@ pub(crate) fn operations() -> Operations {
 /// The CPU time and bytes of a tenant, beside what it was billed and has paid
 #[utoipa::path(get, path = "/v1/tenants/{id}/costs", tag = "tenants", operation_id = "tenants_costs",
     params(("id" = String, Path, description = "The tenant"), Query<UsageQuery>),
-    responses((status = 200, description = "The figures", body = TenantCosts),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The figures", body = TenantCosts)))]
 async fn costs(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: NamedTenant,
     Query(UsageQuery(period)): Query<UsageQuery>,

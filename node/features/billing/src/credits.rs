@@ -1,22 +1,17 @@
 //! `/v1/credits`: money that pays for later invoices.
 
 use api::billing::{Credit, Credits};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::billing::{Command, Query, Report};
 use protocol::operators::Right;
 use protocol::{Name, Reply};
 use web::app::App;
 use web::auth::{Caller, Operator, USAGE_READ};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::fields::future;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
-use web::records::internal;
+use web::query::Segments;
 
 use crate::payments::cents;
 use crate::reports::{self, NamedTenant};
@@ -30,11 +25,7 @@ pub(crate) fn operations() -> Operations {
 /// The credits of the tenant, and their balance
 #[utoipa::path(get, path = "/v1/credits", tag = "billing", operation_id = "credits_list",
     responses((status = 200, description = "The credits", body = Credits)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    _: NoQuery,
-) -> Result<axum::Json<Credits>, Problem> {
+async fn list(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Credits>, Problem> {
     let report = reports::report(&app, caller.tenant, Query::Credits).await?;
     let Report::Credits { balance_minor, credits, has_more, at } = report else {
         return Err(internal(()));
@@ -65,17 +56,9 @@ impl FromShape for Grant {
 /// Give a tenant a credit
 #[utoipa::path(post, path = "/v1/tenants/{id}/credits", tag = "tenants", operation_id = "credits_grant",
     params(("id" = String, Path, description = "The tenant")),
-    responses((status = 201, description = "The credit", body = Credit),
-        (status = 404, response = ProblemResponse)))]
-async fn grant(
-    State(app): State<App>,
-    operator: Operator,
-    path: NamedTenant,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Grant>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    responses((status = 201, description = "The credit", body = Credit)))]
+async fn grant(app: App, operator: Operator, path: NamedTenant, body: Json<Grant>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let Segments((tenant,)) = path?;
     let written = reports::create(&app, tenant, body.value.0, &write).await?;
     let Reply::Credit(credit) = written.reply.clone() else { return Err(internal(())) };

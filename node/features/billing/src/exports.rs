@@ -2,9 +2,7 @@
 
 use api::billing::{MeterExport, meters};
 use api::records::DeletedRecord;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use protocol::billing::Query;
 use protocol::operators::Right;
@@ -15,13 +13,12 @@ use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::Operator;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::replacing;
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 
 use crate::provider::Provider;
 use crate::reports::{self, NamedTenant};
@@ -109,14 +106,8 @@ async fn totals(app: &App, tenant: TenantId) -> Result<Counts, Problem> {
 /// The export of a tenant's meters to Stripe, with the units that have not arrived there
 #[utoipa::path(get, path = ONE, tag = "tenants", operation_id = "meter_export_get",
     params(("id" = String, Path, description = "The tenant")),
-    responses((status = 200, description = "The export", body = MeterExport),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    _: Operator,
-    path: NamedTenant,
-    _: NoQuery,
-) -> Result<axum::Json<MeterExport>, Problem> {
+    responses((status = 200, description = "The export", body = MeterExport)))]
+async fn get(app: App, _: Operator, path: NamedTenant) -> Result<axum::Json<MeterExport>, Problem> {
     let Segments((tenant,)) = path?;
     let (export, _) = Export::find(&app, tenant).await?.ok_or_else(Problem::not_found)?;
     Ok(axum::Json(export.shown(&totals(&app, tenant).await?)))
@@ -153,16 +144,9 @@ impl FromShape for Link {
 #[utoipa::path(put, path = ONE, tag = "tenants", operation_id = "meter_export_put",
     params(("id" = String, Path, description = "The tenant")),
     responses((status = 200, description = "The export", body = MeterExport),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn put(
-    State(app): State<App>,
-    operator: Operator,
-    path: NamedTenant,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Link>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+        (status = 409, response = ProblemResponse)))]
+async fn put(app: App, operator: Operator, path: NamedTenant, body: Json<Link>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let Segments((tenant,)) = path?;
     let Link { customer, meters } = &body.value;
     let decide = || async {
@@ -197,16 +181,9 @@ async fn put(
 /// End the export. Units that are not sent yet stay unsent
 #[utoipa::path(delete, path = ONE, tag = "tenants", operation_id = "meter_export_delete",
     params(("id" = String, Path, description = "The tenant")),
-    responses((status = 200, description = "It has ended", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    operator: Operator,
-    path: NamedTenant,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    responses((status = 200, description = "It has ended", body = DeletedRecord)))]
+async fn delete(app: App, operator: Operator, path: NamedTenant) -> HttpResult {
+    let write = operator.idempotent_write(BodyDigests::of_nothing());
     let Segments((tenant,)) = path?;
     let decide = || async {
         let id = RecordId::of::<Export>(RecordKey::constant(KEY));

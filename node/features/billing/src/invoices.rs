@@ -4,30 +4,25 @@ use std::collections::BTreeMap;
 
 use api::List;
 use api::billing::{Invoice, MeterDay};
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::billing::{self, Amount, Command, Item, RowId};
 use protocol::operators::Right;
 use protocol::time::{self, Month};
 use protocol::{Name, Reply, TenantId};
 use web::app::App;
 use web::auth::{Caller, Operator, USAGE_READ};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Segments};
-use web::records::internal;
+use web::query::{FromQuery, Keyed, Order, Page, Parameters, Query, Segments};
 
 use crate::reports::{self, NamedTenant, number_of};
 
 mod page;
 
 const ALL: &str = "/v1/invoices";
-
-type Named = Result<Segments<(String,)>, Problem>;
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
@@ -44,7 +39,7 @@ pub(crate) fn operations() -> Operations {
     params(Query<Page>),
     responses((status = 200, description = "A page", body = List<Invoice>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(page): Query<Page>,
 ) -> Result<axum::Json<List<Invoice>>, Problem> {
@@ -83,11 +78,11 @@ impl FromQuery for Preview {
     responses((status = 200, description = "A draft", body = Invoice),
         (status = 404, response = ProblemResponse)))]
 async fn upcoming(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Preview(name)): Query<Preview>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let mut plan = None;
     if let Some(name) = name {
         app.sync_map().await?;
@@ -99,15 +94,13 @@ async fn upcoming(
 /// One invoice; a page for printing with `Accept: text/html`
 #[utoipa::path(get, path = "/v1/invoices/{id}", tag = "billing", operation_id = "invoices_get",
     params(("id" = String, Path, description = "The invoice")),
-    responses((status = 200, description = "The invoice", body = Invoice),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The invoice", body = Invoice)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed<String>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let number = number_of(caller.tenant, &path?.0.0)?;
     respond(&app, caller.tenant, billing::Query::Invoice(number), &headers).await
 }
@@ -117,7 +110,7 @@ async fn respond(
     tenant: TenantId,
     query: billing::Query,
     headers: &HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let invoice = Invoice::of(tenant, &reports::invoice(app, tenant, query).await?.0);
     if !web::headers::prefers(headers, "text/html") {
         return Ok(axum::Json(invoice).into_response());
@@ -129,13 +122,11 @@ async fn respond(
 /// All meters of an invoice's period by day, also those without a price
 #[utoipa::path(get, path = "/v1/invoices/{id}/usage", tag = "billing", operation_id = "invoices_usage",
     params(("id" = String, Path, description = "The invoice, or `upcoming`")),
-    responses((status = 200, description = "All of them", body = List<MeterDay>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "All of them", body = List<MeterDay>)))]
 async fn usage(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed<String>,
 ) -> Result<axum::Json<List<MeterDay>>, Problem> {
     let (invoice, rows) = explained(&app, caller.tenant, &path?.0.0).await?;
     let rows = rows.into_iter().map(|(id, amount)| (RowId { key: None, ..id }, amount));
@@ -147,13 +138,11 @@ async fn usage(
     operation_id = "invoices_line_usage",
     params(("id" = String, Path, description = "The invoice, or `upcoming`"),
         ("line" = u32, Path, description = "The number of the line, from 0")),
-    responses((status = 200, description = "All of them", body = List<MeterDay>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "All of them", body = List<MeterDay>)))]
 async fn line_usage(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     path: Result<Segments<(String, String)>, Problem>,
-    _: NoQuery,
 ) -> Result<axum::Json<List<MeterDay>>, Problem> {
     let Segments((id, line)) = path?;
     let (invoice, rows) = explained(&app, caller.tenant, &id).await?;
@@ -194,17 +183,9 @@ fn by_day(month: Month, rows: impl Iterator<Item = (RowId, Amount)>) -> List<Met
 /// Close the running period now. Tiers and limits go on until the month ends
 #[utoipa::path(post, path = "/v1/tenants/{id}/invoices", tag = "tenants", operation_id = "invoices_close",
     params(("id" = String, Path, description = "The tenant")),
-    responses((status = 201, description = "The invoice", body = Invoice),
-        (status = 404, response = ProblemResponse)))]
-async fn close(
-    State(app): State<App>,
-    operator: Operator,
-    path: NamedTenant,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    responses((status = 201, description = "The invoice", body = Invoice)))]
+async fn close(app: App, operator: Operator, path: NamedTenant, body: Json<Empty>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let Segments((tenant,)) = path?;
     let written = reports::create(&app, tenant, Command::Close, &write).await?;
     let Reply::Invoice(invoice) = &written.reply else { return Err(internal(())) };

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use api::List;
 use api::records::{Resource, Versioned};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use protocol::billing::{self, CURRENCY};
 use protocol::id::{PaymentId, base62_of_u128};
@@ -18,13 +16,13 @@ use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
-use web::error::{Code, Limited, Outcome, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Limited, Outcome, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::{NoQuery, Page, Query, Read, Segments};
+use web::query::{Page, Query, Read, Segments};
 use web::{boxed, reads};
 
 pub use crate::gateway::Status;
@@ -322,14 +320,8 @@ async fn with_page(
 #[utoipa::path(post, path = "/v1/payments", tag = "billing", operation_id = "payments_create",
     responses((status = 201, description = "The payment", body = api::billing::Payment),
         (status = 409, response = ProblemResponse)))]
-async fn create(
-    State(app): State<App>,
-    payer: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Order>,
-) -> Result<Response, Problem> {
-    let write = payer.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<Order>) -> HttpResult {
+    let write = payer.idempotent_write(body.digests);
     let (written, payment) = body.value.place(&app, &payer, &write, StatusCode::CREATED).await?;
     Ok(written.respond(StatusCode::CREATED, &payment.shown()))
 }
@@ -338,24 +330,18 @@ async fn create(
 #[utoipa::path(get, path = "/v1/payments", tag = "billing", operation_id = "payments_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::billing::Payment>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<USAGE_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<USAGE_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Payment>(caller.tenant, None, page).await
 }
 
 /// One payment
 #[utoipa::path(get, path = "/v1/payments/{id}", tag = "billing", operation_id = "payments_get",
     params(("id" = String, Path, description = "The payment")),
-    responses((status = 200, description = "The payment", body = api::billing::Payment),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The payment", body = api::billing::Payment)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     path: Result<Segments<(String,)>, Problem>,
-    _: NoQuery,
 ) -> Result<axum::Json<api::billing::Payment>, Problem> {
     Ok(axum::Json(Payment::find(&app, caller.tenant, &path?.0.0).await?.0.shown()))
 }

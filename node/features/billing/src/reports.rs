@@ -6,12 +6,10 @@ use protocol::billing::{Amount, Command, Figures, Invoice, Query, Report, RowId}
 use protocol::id::InvoiceId;
 use protocol::versions::ProtocolRange;
 use web::app::{App, CommittedWrite};
-use web::boxed;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::query::Segments;
-use web::reads;
-use web::records::internal;
+use web::{boxed, reads};
 
 /// The tenant in the path of an operator's route.
 pub(crate) type NamedTenant = Result<Segments<(TenantId,)>, Problem>;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::billing::PaymentEventReceipt;
 use axum::Extension;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use base::clock;
 use protocol::audit::RequestInfo;
@@ -15,12 +15,11 @@ use protocol::webhooks::PAYMENT_CONFIRMED;
 use protocol::{Command, Digest, Name, TenantId, tenants};
 use web::app::App;
 use web::context::Context;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
 use web::query::NoQuery;
-use web::records::internal;
 use web::{body, boxed};
 
 use crate::gateway::{self, Notice, Status};
@@ -41,7 +40,7 @@ pub(crate) fn operations() -> Operations {
     responses((status = 200, description = "The event needs no repetition", body = PaymentEventReceipt),
         (status = 401, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
 async fn receive(
-    State(app): State<App>,
+    app: App,
     Extension(context): Extension<Arc<Context>>,
     _: NoQuery,
     request: Request,

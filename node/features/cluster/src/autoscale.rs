@@ -3,7 +3,6 @@
 use actors::System;
 use actors::jobs::WorkerState;
 use axum::Json;
-use axum::extract::State;
 use prometheus::core::Collector;
 use prometheus::{GaugeVec, IntGauge, Opts};
 use protocol::nodes::{NODES_MAX, REPLICAS};
@@ -75,7 +74,6 @@ struct SpaceLoad {
     desired_nodes: u64,
 }
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(autoscale), Guards::OPEN)
 }
@@ -85,7 +83,7 @@ pub(crate) fn operations() -> Operations {
     operation_id = "operations_autoscale", responses(
     (status = 200, description = "Backlog, CPU, memory and disk, and the nodes that they need", body = Load),
 ))]
-async fn autoscale(State(app): State<App>, _: NoQuery) -> Result<Json<Load>, Problem> {
+async fn autoscale(app: App, _: NoQuery) -> Result<Json<Load>, Problem> {
     Ok(Json(Load::now(&app.system, app.feature()?)))
 }
 

@@ -2,9 +2,8 @@
 
 use api::List;
 use api::cluster::Resumed;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use protocol::nodes::Command;
 use protocol::operators::Right;
@@ -12,14 +11,12 @@ use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Time};
 use web::app::App;
 use web::auth::Operator;
-use web::error::{Code, Outcome, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Outcome, Problem};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 
-/// The operations of this file.
 pub fn operations() -> Operations {
     Operations::new()
         .with(handler!(begin), Guards::operator(Right::Cluster))
@@ -34,19 +31,13 @@ pub fn operations() -> Operations {
     responses((status = 202, description = "Under way; done when its state is complete",
             body = api::backups::Begun),
         (status = 409, response = ProblemResponse)))]
-async fn begin(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+async fn begin(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     app.backups.check_directory().map_err(not_now)?;
     let new = backup::new_id();
     let running = app.backups.running().await.map_err(not_now)?;
     // A repeated request may find the backup that the first one began.
-    if let Some(running) = running.filter(|_| idempotency.key().is_none()) {
+    if let Some(running) = running.filter(|_| operator.idempotency_key.get().is_none()) {
         return Err(not_now(BackupError::Busy(running)));
     }
     // The log entry only records that a backup was requested.
@@ -77,7 +68,7 @@ async fn begin_once(app: &App, backup: BackupId, again: bool) -> Result<(), Back
     operation_id = "backups_list",
     responses((status = 200, description = "At most a thousand", body = List<api::backups::Backup>),
         (status = 409, response = ProblemResponse)))]
-async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn list(app: App, _: Operator) -> HttpResult {
     let all = app.backups.all().await.map_err(not_now)?;
     let shown = all.into_iter().map(|(id, status)| show(id, status)).collect();
     Ok(axum::Json(List::new(shown, None)).into_response())
@@ -88,13 +79,8 @@ async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Respons
     operation_id = "backups_get",
     params(("id" = String, Path, description = "The backup")),
     responses((status = 200, description = "The backup", body = api::backups::Backup),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn one(
-    State(app): State<App>,
-    _: Operator,
-    path: Result<Segments<(BackupId,)>, Problem>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+        (status = 409, response = ProblemResponse)))]
+async fn one(app: App, _: Operator, path: Result<Segments<(BackupId,)>, Problem>) -> HttpResult {
     let Segments((id,)) = path?;
     let found = app.backups.get(id).await;
     let status = match found {
@@ -111,15 +97,9 @@ async fn one(
     operation_id = "cluster_resume",
     responses((status = 200, description = "The cluster is not held, or not any more",
         body = Resumed)))]
-async fn resume(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
+async fn resume(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
     app.check_protocol(ProtocolRange::ADMISSION)?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(Command::Resume, &write, None, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &Resumed { resumed: true }))
 }

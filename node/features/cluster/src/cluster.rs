@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::{ConnectInfo, State};
+use axum::extract::ConnectInfo;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::nodes::{self, JoinToken, TOKEN_TTL_MAX_S};
 use protocol::operators::Right;
 use protocol::{Command, GroupId, Reply, keys};
@@ -15,22 +15,18 @@ use raft::node::token_digest;
 use web::app::{App, refused, unanswered};
 use web::auth::Operator;
 use web::context::Context;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, NoIdempotencyKey};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::NoIdempotencyKey;
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
+use web::query::{FromQuery, Keyed, NoQuery, Parameters, Query, Segments};
 
 mod view;
 
 /// How long a node waits until its replica has reached the requested marker.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The shard id in the request path.
-type Named = Result<Segments<(GroupId,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(cluster), Guards::operator(Right::Monitor).without_majority())
@@ -44,7 +40,7 @@ pub(crate) fn operations() -> Operations {
 #[utoipa::path(get, path = "/admin/v1/cluster", tag = "cluster",
     operation_id = "cluster_get",
     responses((status = 200, description = "Nodes and shards", body = api::cluster::Cluster)))]
-async fn cluster(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn cluster(app: App, _: Operator) -> HttpResult {
     let map = app.map()?;
     let view = view::ClusterSnapshot::new(&app, &map).cluster();
     Ok(axum::Json(view).into_response())
@@ -59,13 +55,13 @@ pub const INIT: &str = "/admin/v1/init";
     responses((status = 201, description = "The key, shown once", body = api::cluster::Initialised),
         (status = 409, response = ProblemResponse)))]
 async fn init(
-    State(app): State<App>,
+    app: App,
     Extension(ConnectInfo(peer)): Extension<ConnectInfo<SocketAddr>>,
     Extension(context): Extension<Arc<Context>>,
     _: NoQuery,
     _: NoIdempotencyKey,
     _: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     // A proxy on this machine may have a remote client, and a remote proxy a client on its own loopback.
     let is_local = |address: IpAddr| address.to_canonical().is_loopback();
     if !is_local(peer.ip()) || !context.client().address.is_some_and(is_local) {
@@ -100,19 +96,13 @@ impl FromShape for IssueToken {
 #[utoipa::path(post, path = "/admin/v1/join-tokens", tag = "cluster",
     operation_id = "join_tokens_create",
     responses((status = 201, description = "The token, shown once", body = api::cluster::JoinToken)))]
-async fn issue_token(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<IssueToken>,
-) -> Result<Response, Problem> {
+async fn issue_token(app: App, operator: Operator, body: Json<IssueToken>) -> HttpResult {
     let authority = app.system.host.peers().trust().authority().digest();
     let token = JoinToken::new(&rand::random(), authority);
     let expires_at = base::clock::now().plus_ms(body.value.ttl_s * 1000);
     let command = nodes::Command::IssueToken { token: token_digest(&token.secret), expires_at };
     let token = token.to_string();
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(command, &write, Some(&token), StatusCode::CREATED).await?;
     let Reply::Token(expires_at) = written.reply else {
         return Err(Problem::new(Code::Internal));
@@ -146,14 +136,13 @@ impl FromQuery for At {
 #[utoipa::path(get, path = "/admin/v1/shards/{id}/digest", tag = "cluster",
     operation_id = "shards_get_digest",
     params(("id" = u32, Path, description = "The shard; 0 is the meta group"), Query<At>),
-    responses((status = 200, description = "The digest", body = api::cluster::ShardDigest),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The digest", body = api::cluster::ShardDigest)))]
 async fn digest(
-    State(app): State<App>,
+    app: App,
     _: Operator,
-    path: Named,
+    path: Keyed<GroupId>,
     Query(At(at)): Query<At>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((shard,)) = path?;
     let group = app.system.host.group(shard).ok_or_else(Problem::not_found)?;
     let (applied, digest) = match at {
@@ -174,21 +163,13 @@ async fn digest(
 #[utoipa::path(post, path = "/admin/v1/shards/{id}/digest", tag = "cluster",
     operation_id = "shards_create_digest",
     params(("id" = u32, Path, description = "The shard; 0 is the meta group")),
-    responses((status = 201, description = "The marker", body = api::cluster::Marker),
-        (status = 404, response = ProblemResponse)))]
-async fn mark(
-    State(app): State<App>,
-    operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
+    responses((status = 201, description = "The marker", body = api::cluster::Marker)))]
+async fn mark(app: App, operator: Operator, path: Keyed<GroupId>, body: Json<Empty>) -> HttpResult {
     let Segments((shard,)) = path?;
     if !app.map()?.groups.contains_key(&shard) {
         return Err(Problem::not_found());
     }
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = if shard.is_meta() {
         app.propose_meta(nodes::Command::DigestMarker, &write, None, StatusCode::CREATED).await?
     } else {

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use protocol::Digest;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
 
@@ -209,7 +209,7 @@ pub fn operations<S: Clone + Send + Sync + 'static>(is_on: bool) -> Operations<S
 }
 
 /// Leads a browser to the console. For other clients and methods the root stays an unknown path.
-async fn root(method: Method, headers: HeaderMap) -> Result<Response, Problem> {
+async fn root(method: Method, headers: HeaderMap) -> HttpResult {
     let is_read = method == Method::GET || method == Method::HEAD;
     let is_browser = is_read && accepts(&headers, ACCEPT, "text/html");
     is_browser.then(to_the_page).ok_or_else(Problem::not_found)
@@ -229,10 +229,7 @@ async fn page(_: NoQuery, headers: HeaderMap) -> Response {
 }
 
 /// Another build has other files; a page that gets a 404 here loads itself again.
-async fn file(
-    Path((digest, path)): Path<(String, String)>,
-    headers: HeaderMap,
-) -> Result<Response, Problem> {
+async fn file(Path((digest, path)): Path<(String, String)>, headers: HeaderMap) -> HttpResult {
     let file = CONSOLE.files.get(path.as_str()).filter(|_| digest == CONSOLE.digest);
     Ok(file.ok_or_else(Problem::not_found)?.respond(FILE_CACHE, &headers))
 }

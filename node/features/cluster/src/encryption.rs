@@ -7,9 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::encryption::{Encryption, KeyRotation, KeyRotationStatus, NodeEncryption};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use futures::future::join_all;
 use protocol::erasure::{Order, Report, Work};
@@ -23,15 +21,12 @@ use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 use web::app::App;
 use web::auth::Operator;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::replacing;
-use web::query::NoQuery;
 use web::reads;
-use web::records::internal;
 use web::timers::{AfterRestore, Due, TimerQueue};
 
 /// One step at a time, because each rotation rewrites the keys of the backups.
@@ -45,7 +40,6 @@ pub(crate) const TIMERS: TimerQueue = TimerQueue {
 const POLL_PAUSE: Duration = Duration::from_secs(1);
 const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(status), Guards::operator(Right::Monitor))
@@ -100,11 +94,7 @@ fn directory() -> TenantId {
 #[utoipa::path(get, path = "/admin/v1/encryption", tag = "cluster",
     operation_id = "encryption_get",
     responses((status = 200, description = "The state of all nodes", body = Encryption)))]
-async fn status(
-    State(app): State<App>,
-    _: Operator,
-    _: NoQuery,
-) -> Result<axum::Json<Encryption>, Problem> {
+async fn status(app: App, _: Operator) -> Result<axum::Json<Encryption>, Problem> {
     let map = app.map()?;
     let nodes = join_all(map.nodes.keys().map(|&node| of_node(&app, node))).await;
     let sum = nodes.iter().filter_map(|node| node.unencrypted_bytes).sum();
@@ -153,19 +143,13 @@ impl FromShape for Rotate {
     operation_id = "encryption_rotate",
     responses((status = 202, description = "Under way; done when its status is completed", body = KeyRotation),
         (status = 404, response = ProblemResponse)))]
-async fn rotate(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Rotate>,
-) -> Result<Response, Problem> {
+async fn rotate(app: App, operator: Operator, body: Json<Rotate>) -> HttpResult {
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let Rotate(tenant) = body.value;
     if let Some(tenant) = tenant {
         app.fetch(reads::tenant(tenant)).await?;
     }
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     // The log entry only records the request. A repeated one gets the subject of the first.
     let mut subject = Digest(rand::random());
     let secret = subject.to_string();

@@ -6,10 +6,9 @@ use std::ops::Bound;
 
 use api::List;
 use api::events::ClusterEvent;
-use axum::extract::State;
 use axum::http::HeaderValue;
 use axum::http::header::VARY;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use protocol::events::{Event, KINDS};
 use protocol::operators::Right;
@@ -18,7 +17,7 @@ use protocol::{GroupId, TenantId, Time};
 use raft::state_machine::events::Tables;
 use web::app::App;
 use web::auth::{self, ANY, Operator, RequestHead};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::event_stream::{self, EVENT_STREAM, EventSource};
 use web::headers::prefers;
 use web::operations::{Guards, Operations, handler};
@@ -28,7 +27,6 @@ const LIST: &str = "/admin/v1/events";
 /// Events that a stream reads at a time.
 const CHUNK: usize = 100;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(list), Guards::operator(Right::Monitor))
 }
@@ -79,11 +77,11 @@ impl Filter {
         description = "A page; as a stream all stored events, then new ones as they happen, each \
             named by its kind")))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     Query(EventsQuery { page, filter }): Query<EventsQuery>,
     head: RequestHead,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::CLUSTER_EVENTS)?;
     let mut response = if prefers(&head.headers, EVENT_STREAM) {
         follow(app, filter, head).await?
@@ -139,7 +137,7 @@ fn select(
     }
 }
 
-async fn follow(app: App, filter: Filter, head: RequestHead) -> Result<Response, Problem> {
+async fn follow(app: App, filter: Filter, head: RequestHead) -> HttpResult {
     let sent = event_stream::last_event(&head.headers)?;
     if sent > read(&app, Tables::last)? {
         // Another node sent this event, and this one may not have it yet.

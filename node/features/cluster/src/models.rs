@@ -2,28 +2,26 @@
 
 use actors::models::{Key, WarmupError};
 use api::List;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::models::{Canary, Command, Model, PER_MILLE, Target, Version};
 use protocol::operators::Right;
 use protocol::{Name, Reply, nodes};
 use web::app::{App, CommittedWrite};
 use web::auth::Operator;
 use web::conditions::{Conditions, tagged};
-use web::error::{Code, InvalidField, Outcome, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, InvalidField, Outcome, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 
 mod upload;
 
 /// The model name in the request path.
 type Named = Result<Segments<(Name,)>, Problem>;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::operator(Right::Cluster))
@@ -56,14 +54,8 @@ impl FromShape for Create {
     operation_id = "models_create",
     responses((status = 201, description = "The model", body = api::models::Model),
         (status = 409, response = ProblemResponse)))]
-async fn create(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, operator: Operator, body: Json<Create>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let name = body.value.name;
     let command = Command::Create { name: name.clone() };
     let (written, model) = change(&app, command, &write, StatusCode::CREATED).await?;
@@ -76,7 +68,7 @@ async fn create(
     operation_id = "models_list",
     responses((status = 200, description = "All of them but the built-in one",
         body = List<api::models::Model>)))]
-async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn list(app: App, _: Operator) -> HttpResult {
     app.sync_map().await?;
     let map = app.map()?;
     let rows = map.models.models.iter().map(|(name, model)| shown(name, model)).collect();
@@ -87,16 +79,8 @@ async fn list(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Respons
 #[utoipa::path(get, path = "/v1/models/{name}", tag = "models",
     operation_id = "models_get",
     params(("name" = String, Path, description = "The model"), Conditions),
-    responses((status = 200, description = "The model", body = api::models::Model),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    _: Operator,
-    path: Named,
-    _: NoQuery,
-    conditions: Conditions,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The model", body = api::models::Model)))]
+async fn get(app: App, _: Operator, path: Named, conditions: Conditions) -> HttpResult {
     let Segments((name,)) = path?;
     let model = known(&app, &name).await?;
     conditions.select(axum::Json(shown(&name, &model)).into_response(), model.revision)
@@ -106,14 +90,8 @@ async fn get(
 #[utoipa::path(get, path = "/v1/models/{name}/versions", tag = "models",
     operation_id = "models_list_versions",
     params(("name" = String, Path, description = "The model")),
-    responses((status = 200, description = "All of them", body = List<api::models::Version>),
-        (status = 404, response = ProblemResponse)))]
-async fn versions(
-    State(app): State<App>,
-    _: Operator,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "All of them", body = List<api::models::Version>)))]
+async fn versions(app: App, _: Operator, path: Named) -> HttpResult {
     let Segments((name,)) = path?;
     let model = known(&app, &name).await?;
     Ok(axum::Json(List::new(shown(&name, &model).versions, None)).into_response())
@@ -156,18 +134,16 @@ impl FromShape for Alias {
     params(("name" = String, Path, description = "The model"),
         Conditions),
     responses((status = 200, description = "The model; the version serves", body = api::models::Model),
-        (status = 404, response = ProblemResponse), (status = 503, response = ProblemResponse)))]
+        (status = 503, response = ProblemResponse)))]
 async fn set_alias(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Alias>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name,)) = path?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let target = body.value.target;
     let model = known(&app, &name).await?;
     let pointers = ["/version", "/canary/version"];
@@ -191,26 +167,24 @@ async fn set_alias(
     params(("name" = String, Path, description = "The model"), Conditions),
     responses((status = 200, description = "The model; its earlier versions serve",
             body = api::models::Model),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse),
+        (status = 409, response = ProblemResponse),
         (status = 503, response = ProblemResponse)))]
 async fn roll_back(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name,)) = path?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let model = known(&app, &name).await?;
     let Some(previous) = model.previous else {
         return Err(Problem::new(Code::Conflict).detail("nothing served before"));
     };
     // A repeated request must not undo the rollback of the first one.
     let from = conditions.bind(async { Ok(Some(model.revision)) }).await?;
-    let from = from.or_else(|| idempotency.key().is_none().then_some(model.revision));
+    let from = from.or_else(|| operator.idempotency_key.get().is_none().then_some(model.revision));
     serve(&app, name, &model, previous, from, &write).await
 }
 
@@ -223,7 +197,7 @@ async fn serve(
     target: Target,
     if_revision: Option<u64>,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let keys: Vec<Key> = target.versions().map(|number| (model.id, number)).collect();
     app.system.models.warm_everywhere(&keys).await.map_err(|error| not_warm(&error))?;
     let command = Command::SetTarget { name: name.clone(), target, if_revision };
@@ -242,17 +216,15 @@ fn not_warm(error: &WarmupError) -> Problem {
     params(("name" = String, Path, description = "The model"),
         ("version" = u32, Path, description = "The number of the version")),
     responses((status = 200, description = "It is gone", body = api::models::VersionDeleted),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn remove(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Result<Segments<(Name, u32)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name, version)) = path?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let command = Command::RemoveVersion { name, version };
     let (written, _) = change(&app, command, &write, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &api::models::VersionDeleted { version, deleted: true }))

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::nodes::{self, ClusterMap, Command, RegionCommand};
 use protocol::operators::Right;
 use protocol::{GroupId, NodeId};
@@ -12,17 +11,13 @@ use raft::members::PeerHealth as _;
 use raft::placement;
 use web::app::{App, refused};
 use web::auth::Operator;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::{Keyed, Segments};
 
-/// The node id in the request path.
-type Named = Result<Segments<(NodeId,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(drain), Guards::operator(Right::Cluster))
@@ -46,16 +41,9 @@ pub(super) fn up(app: &App, map: &ClusterMap) -> BTreeSet<NodeId> {
     params(("id" = String, Path, description = "The node")),
     responses((status = 202, description = "Under way; done when its state is drained",
             body = api::cluster::NodeChange),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn drain(
-    State(app): State<App>,
-    operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+        (status = 409, response = ProblemResponse)))]
+async fn drain(app: App, operator: Operator, path: Keyed<NodeId>, body: Json<Empty>) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     set_state(&app, path?, nodes::State::Draining, &write).await
 }
 
@@ -64,16 +52,14 @@ async fn drain(
     operation_id = "nodes_undrain",
     params(("id" = String, Path, description = "The node")),
     responses((status = 202, description = "It leads and takes tasks again", body = api::cluster::NodeChange),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn undrain(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<NodeId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     set_state(&app, path?, nodes::State::Active, &write).await
 }
 
@@ -83,16 +69,13 @@ async fn undrain(
     params(("id" = String, Path, description = "The node")),
     responses((status = 202, description = "Under way; done when the node is not listed any more",
             body = api::cluster::NodeChange),
-        (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
 async fn remove(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<NodeId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((node,)) = path?;
     app.sync_map().await?;
     let map = app.map()?;
@@ -101,7 +84,7 @@ async fn remove(
     if new {
         placement::removable(&map, &up(&app, &map), node).map_err(refused)?;
     }
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     set_state(&app, Segments((node,)), nodes::State::Removing, &write).await
 }
 
@@ -110,7 +93,7 @@ async fn set_state(
     Segments((node,)): Segments<(NodeId,)>,
     state: nodes::State,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let command = Command::SetState { node, state };
     let written = app.propose_meta(command, write, None, StatusCode::ACCEPTED).await?;
     let protocol::Reply::Node(now) = &written.reply else {
@@ -127,16 +110,13 @@ async fn set_state(
     params(("id" = String, Path, description = "The node that is asked")),
     responses((status = 202, description = "It begins; done when its incarnation is a higher one",
             body = api::cluster::Restart),
-        (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
 async fn restart(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<NodeId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((node,)) = path?;
     let map = app.map()?;
     let asked = map.nodes.get(&node).ok_or_else(Problem::not_found)?;
@@ -144,7 +124,7 @@ async fn restart(
         let detail = format!("{node} must be asked itself, at {}", asked.registration.http);
         return Err(Problem::new(Code::Conflict).detail(detail));
     }
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     // The log entry only records that a restart was requested.
     let written =
         app.propose_meta(Command::DigestMarker, &write, None, StatusCode::ACCEPTED).await?;
@@ -178,20 +158,17 @@ impl FromShape for To {
     operation_id = "shards_transfer",
     params(("id" = u32, Path, description = "The shard; 0 is the meta group")),
     responses((status = 202, description = "Under way", body = api::cluster::Transfer),
-        (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
 async fn transfer(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Result<Segments<(GroupId,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<To>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((group,)) = path?;
     let node = body.value.to;
     let command = Command::PinLeader { group, node };
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(command, &write, None, StatusCode::ACCEPTED).await?;
     let answer = api::cluster::Transfer { shard: group.0, to: node.to_string() };
     Ok(written.respond(StatusCode::ACCEPTED, &answer))
@@ -201,7 +178,7 @@ async fn transfer(
 #[utoipa::path(get, path = "/admin/v1/plan", tag = "cluster",
     operation_id = "cluster_plan",
     responses((status = 200, description = "The changes, in order", body = api::cluster::Plan)))]
-async fn plan(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn plan(app: App, _: Operator) -> HttpResult {
     app.sync_map().await?;
     Ok(axum::Json(forecast(&app)?).into_response())
 }
@@ -210,16 +187,10 @@ async fn plan(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Respons
 #[utoipa::path(post, path = "/admin/v1/rebalance", tag = "cluster",
     operation_id = "cluster_rebalance",
     responses((status = 202, description = "Under way: these changes, in order", body = api::cluster::Plan)))]
-async fn rebalance(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
+async fn rebalance(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
     app.sync_map().await?;
     let answer = forecast(&app)?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written =
         app.propose_meta(Command::UnpinLeaders, &write, None, StatusCode::ACCEPTED).await?;
     Ok(written.respond(StatusCode::ACCEPTED, &answer))

@@ -1,9 +1,8 @@
 //! `/admin/v1/trust/rotate` and `/admin/v1/trust/rotation`: new keys for all nodes and a new certificate authority.
 
 use api::trust::{CertificateRotation, CertificateRotationBegun};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::operators::Right;
 use protocol::trust::{Authority, Command, Rotation};
 use protocol::versions::ProtocolRange;
@@ -11,14 +10,11 @@ use protocol::{GroupId, nodes};
 use raft::network::trust::CertificateAuthority;
 use web::app::App;
 use web::auth::Operator;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{Empty, Json};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(rotate), Guards::operator(Right::Cluster))
@@ -31,19 +27,13 @@ pub(crate) fn operations() -> Operations {
     responses((status = 202, description = "The rotation has begun; all join tokens are invalid",
         body = CertificateRotationBegun),
         (status = 409, response = ProblemResponse)))]
-async fn rotate(
-    State(app): State<App>,
-    operator: Operator,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
+async fn rotate(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let generated = CertificateAuthority::generate(app.map()?.cluster, base::clock::wall());
     let CertificateAuthority { certificate, key } =
         generated.map_err(|error| Problem::new(Code::Internal).detail(error.to_string()))?;
     let command = nodes::Command::Trust(Command::Begin(Authority { certificate, key }));
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(command, &write, None, StatusCode::ACCEPTED).await?;
     let begun = CertificateRotationBegun { status: "running".to_owned() };
     Ok(written.respond(StatusCode::ACCEPTED, &begun))
@@ -53,7 +43,7 @@ async fn rotate(
 #[utoipa::path(get, path = "/admin/v1/trust/rotation", tag = "cluster",
     operation_id = "cluster_get_certificate_rotation",
     responses((status = 200, description = "Its progress", body = CertificateRotation)))]
-async fn rotation(State(app): State<App>, _: Operator, _: NoQuery) -> Result<Response, Problem> {
+async fn rotation(app: App, _: Operator) -> HttpResult {
     let host = &app.system.host;
     // A node that lags would show the rotation before as completed.
     host.sync_map().await.map_err(|_| Problem::new(Code::NoLeader))?;

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use api::search::{CitedAnswer, ConversationTurn};
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use base::grant::Grant;
@@ -26,15 +25,12 @@ use web::admission::storing;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::event_stream::{self, StreamPermit};
 use web::grants::Viewpoint;
-use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::quoted::Quoted;
-use web::records::internal;
 use web::replies::{IdempotentRequest, ReplySlot, Step};
 
 use self::events::AnswerEventData;
@@ -125,17 +121,10 @@ pub fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
     responses((status = 200,
         content((CitedAnswer = "application/json"), (AnswerEventData = "text/event-stream")),
         description = "The answer. With `stream`, events `delta` with a `text`, then `done` with the answer")))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Request>,
-) -> Result<Response, Problem> {
+async fn create(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Request>) -> HttpResult {
     let Request { ask, is_streamed, subject } = body.value;
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(ask.demand(&caller)?);
-    let retrieve = |grant| Box::pin(ask.retrieve(&app, &caller, grant, &idempotency, body.digests));
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(ask.demand(&caller)?);
+    let retrieve = |grant| Box::pin(ask.retrieve(&app, &caller, grant, body.digests));
     if !is_streamed {
         let compute = async |grant| {
             let (admitted, draft) = retrieve(grant).await?;
@@ -232,10 +221,9 @@ impl Ask {
         app: &App,
         caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
-        idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
-        self.retrieve_after(Vec::new(), app, caller, grant, idempotency, body).await
+        self.retrieve_after(Vec::new(), app, caller, grant, body).await
     }
 
     /// Like [`Self::retrieve`], for a client that keeps the earlier turns itself.
@@ -246,7 +234,6 @@ impl Ask {
         app: &App,
         caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
-        idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
         let Self { search, conversation } = self;
@@ -267,7 +254,7 @@ impl Ask {
         let subject = answer::subject(asked.chain([question.as_str()]));
         let query = answer::in_context(&question, &subject);
         let (mut admitted, found) = Search { question: query, with_outlines: true, ..search }
-            .run_as(Meter::Answers, app, caller, grant, idempotency, body)
+            .run_as(Meter::Answers, app, caller, grant, body)
             .await?;
         admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();

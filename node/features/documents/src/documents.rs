@@ -4,9 +4,8 @@ use actors::indexes::unless_lost;
 use api::documents::StoredDocument;
 use api::records::DeletedRecord;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use blobs::{BlobError, TenantBlobs};
 use protocol::Digest;
 use protocol::documents::{Change, Unit, Update};
@@ -19,13 +18,11 @@ use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::grants::Viewpoint;
-use web::idempotency::Idempotency;
 use web::json::{BodyDigests, Json, WithStored};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, NoQuery, Parameters, Query, Read, Segments, key};
+use web::query::{Consistency, FromQuery, Parameters, Query, Read, Segments, key};
 
 mod access;
 mod batch;
@@ -80,14 +77,12 @@ pub(crate) fn operations() -> Operations {
         (status = 200, description = "The `external_id` exists: its next version, or the same if nothing differs",
             body = StoredDocument)))]
 async fn create(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
     headers: HeaderMap,
-    idempotency: Idempotency,
     body: Json<Create>,
-) -> Result<Response, Problem> {
-    store_new(&app, &caller, &headers, &idempotency, body).await
+) -> HttpResult {
+    store_new(&app, &caller, &headers, body).await
 }
 
 /// Stores a new document, from a text or from an uploaded file.
@@ -96,12 +91,11 @@ pub async fn store_new(
     app: &App,
     caller: &Caller<DOCUMENTS_WRITE>,
     headers: &HeaderMap,
-    idempotency: &Idempotency,
     body: Json<Create>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_unconditional(headers, [&body.value.document])?;
     let status = StatusCode::CREATED;
-    let request = Request { app, caller, idempotency, body: body.digests, status };
+    let request = Request { app, caller, body: body.digests, status };
     let is_file = body.value.content.is_file();
     let change = async |grant| {
         let (change, account) = body.value.into_change(app, caller, grant).await?;
@@ -161,16 +155,14 @@ struct Shown {
 /// One document
 #[utoipa::path(get, path = ONE, tag = "documents", operation_id = "documents_get",
     params(("id" = String, Path, description = "The document"), Query<Read<Parts>>, Conditions),
-    responses((status = 200, description = "The document", body = StoredDocument),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The document", body = StoredDocument)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(Read { query: parts, consistency }): Query<Read<Parts>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     read(&app, &caller.viewpoint(&app).await?, id, &parts, consistency, &conditions).await
 }
@@ -184,7 +176,7 @@ pub async fn read(
     parts: &Parts,
     consistency: Consistency,
     conditions: &Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = viewpoint.tenant;
     let (document, served) = stored_document(app, viewpoint, id, consistency).await?;
     let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
@@ -218,19 +210,16 @@ pub async fn read(
 /// Replace the text of a document, by a text or an uploaded file
 #[utoipa::path(put, path = "/v1/documents/{id}/text", tag = "documents", operation_id = "documents_put_text",
     params(("id" = String, Path, description = "The document"), Conditions),
-    responses((status = 200, description = "The new version", body = StoredDocument),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The new version", body = StoredDocument)))]
 async fn put_text(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<PutText>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
-    let request = Request::update(&app, &caller, &idempotency, body.digests);
+    let request = Request::update(&app, &caller, body.digests);
     let is_file = body.value.is_file();
     let change = async |grant| {
         let Content { text, origin, account, .. } = body.value.read(&app, &caller, grant).await?;
@@ -247,39 +236,33 @@ async fn put_text(
 /// Replace the title or the metadata of a document
 #[utoipa::path(patch, path = ONE, tag = "documents", operation_id = "documents_update",
     params(("id" = String, Path, description = "The document"), Conditions),
-    responses((status = 200, description = "The new version", body = StoredDocument),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The new version", body = StoredDocument)))]
 async fn patch(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Patch>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
     let if_version = required_version(&app, &caller, id, &conditions).await?;
     let change = Change::Update { id, if_version, update: body.value.0 };
-    Request::update(&app, &caller, &idempotency, body.digests).commit(Ok((change, None))).await
+    Request::update(&app, &caller, body.digests).commit(Ok((change, None))).await
 }
 
 /// Delete a document with all its versions
 #[utoipa::path(delete, path = ONE, tag = "documents", operation_id = "documents_delete",
     params(("id" = String, Path, description = "The document"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let body = DeletedRecord { id: id.to_string(), deleted: true };
-    remove(&app, &caller, id, &conditions, &idempotency, &body).await
+    remove(&app, &caller, id, &conditions, &body).await
 }
 
 /// Deletes a document and answers with a body.
@@ -288,10 +271,9 @@ pub async fn remove(
     caller: &Caller<DOCUMENTS_WRITE>,
     id: DocumentId,
     conditions: &Conditions,
-    idempotency: &Idempotency,
     body: &impl serde::Serialize,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let if_version = required_version(app, caller, id, conditions).await?;
     let (written, _) =
         change_documents(app, caller, Change::Delete { id, if_version }, &write, StatusCode::OK)

@@ -5,9 +5,7 @@ use std::sync::LazyLock;
 use actors::indexes::{SearchResponse, unless_lost};
 use api::List;
 use api::search::PassageHit;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use base::shares::{CpuTime, Pool, compute, share_of_cores};
 use protocol::TenantId;
@@ -28,16 +26,13 @@ use serde_json::value::RawValue;
 use web::app::{App, CommittedWrite, unanswered};
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::{Code, Outcome, Problem};
+use web::error::{Code, HttpResult, Outcome, Problem, internal};
 use web::grants::Viewpoint;
-use web::idempotency::Idempotency;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::memory::READ_WAIT;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::quoted::Quoted;
 use web::reads::{self, Fetched};
-use web::records::internal;
 use web::replies::IdempotentRequest;
 use web::served::Served;
 
@@ -165,18 +160,10 @@ pub(super) fn tags(object: &mut Object<'_, '_>) -> Vec<Tag> {
 /// Find passages by words and by meaning
 #[utoipa::path(post, path = "/v1/search", tag = "search", operation_id = "search_passages",
     responses((status = 200, description = "The best passages first", body = List<PassageHit>)))]
-async fn passages(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Search>,
-) -> Result<Response, Problem> {
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
-        .demand(metering::demand());
+async fn passages(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Search>) -> HttpResult {
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     let compute = async |grant| {
-        let (admitted, found) =
-            body.value.run_counted(&app, &caller, grant, &idempotency, body.digests).await?;
+        let (admitted, found) = body.value.run_counted(&app, &caller, grant, body.digests).await?;
         Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
     };
     once.respond(compute).await
@@ -194,10 +181,9 @@ impl Search {
         app: &App,
         caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
-        idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        self.run_as(Meter::Searches, app, caller, grant, idempotency, body).await
+        self.run_as(Meter::Searches, app, caller, grant, body).await
     }
 
     /// Like [`Self::run_counted`], for the work of another meter that begins with a search.
@@ -207,12 +193,11 @@ impl Search {
         app: &App,
         caller: &Caller<DOCUMENTS_READ>,
         grant: Grant,
-        idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
         let viewpoint = caller.viewpoint(app).await?;
         let found = self.run(app, &viewpoint, grant).await?;
-        let write = caller.idempotent_write(idempotency, body);
+        let write = caller.idempotent_write(body);
         let mut written = app.transact(caller, Vec::new(), app.metered(meter), &write).await?;
         written.quoted = found.documents();
         Ok((written, found))

@@ -2,8 +2,6 @@
 
 use api::List;
 use api::records::{DeletedRecord, Resource, Versioned};
-use axum::extract::State;
-use axum::response::Response;
 use protocol::TenantId;
 use protocol::records::{Collection, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
@@ -11,12 +9,10 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::query::{Keyed, Page, Query, Read, key};
 use web::reads;
 
 const ONE: &str = "/v1/events/consumers/{name}";
@@ -83,16 +79,14 @@ impl FromShape for Put {
     params(("name" = String, Path, description = "The reader"), Conditions),
     responses((status = 200, description = "The position", body = api::feed::Consumer)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Put>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let consumer = Consumer { name: key(path)?, seq: body.value.0 };
     let ends = reads::feed_ends(app.map()?.shard_of(caller.tenant), vec![caller.tenant]);
     let last = app.fetch(ends).await?.value.pop().unwrap_or(0);
@@ -106,43 +100,34 @@ async fn put(
 #[utoipa::path(get, path = "/v1/events/consumers", tag = "consumers", operation_id = "consumers_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::feed::Consumer>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<JOBS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Consumer>(caller.tenant, None, page).await
 }
 
 /// The position of a reader
 #[utoipa::path(get, path = ONE, tag = "consumers", operation_id = "consumers_get",
     params(("name" = String, Path, description = "The reader"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The position", body = api::feed::Consumer),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The position", body = api::feed::Consumer)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Consumer>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
 /// Delete the position of a reader
 #[utoipa::path(delete, path = ONE, tag = "consumers", operation_id = "consumers_delete",
     params(("name" = String, Path, description = "The reader"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     app.delete_record(&caller, RecordId::of::<Consumer>(key(path)?), &conditions, &write).await
 }

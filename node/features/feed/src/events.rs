@@ -4,7 +4,6 @@ use std::convert::Infallible;
 
 use api::feed::{FeedEvent, FeedPage};
 use axum::body::{Body, Bytes};
-use axum::extract::State;
 use axum::http::HeaderValue;
 use axum::http::header::VARY;
 use axum::middleware::map_request;
@@ -13,7 +12,7 @@ use protocol::records::RecordKey;
 use protocol::webhooks::EVENTS;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, RequestHead};
-use web::error::{InvalidField, Problem};
+use web::error::{HttpResult, InvalidField, Problem};
 use web::event_stream::{self, EVENT_STREAM, LAST_EVENT_ID};
 use web::headers::prefers;
 use web::openapi::ProblemResponse;
@@ -77,11 +76,11 @@ impl FromQuery for FeedQuery {
         description = "A page, or a stream without an end. With a WebSocket upgrade, each event is a text message"),
         (status = 410, response = ProblemResponse)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(wanted): Query<FeedQuery>,
     head: RequestHead,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let handshake = Handshake::of(&head.headers)?;
     let mut after = match &wanted.consumer {
         Some(name) => position_of(&app, caller.tenant, name).await?,
@@ -105,12 +104,7 @@ async fn list(
     }
 }
 
-async fn page(
-    app: &App,
-    caller: &Caller<JOBS_READ>,
-    wanted: &FeedQuery,
-    after: u64,
-) -> Result<Response, Problem> {
+async fn page(app: &App, caller: &Caller<JOBS_READ>, wanted: &FeedQuery, after: u64) -> HttpResult {
     let FeedQuery { selection, page, .. } = wanted;
     let cursors = app.cursors()?;
     let scope = caller.tenant.to_string();

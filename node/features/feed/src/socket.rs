@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use web::boxed;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::headers::{mistake, single};
 
 use crate::Reader;
@@ -82,7 +82,7 @@ impl Handshake {
     pub fn respond<F: Future<Output = ()> + Send + 'static>(
         self,
         serve: impl FnOnce(Socket) -> F + Send + 'static,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let config = WebSocketConfig::default()
             .read_buffer_size(BUFFER_BYTES)
             .write_buffer_size(0)
@@ -105,7 +105,7 @@ impl Handshake {
         if self.names_protocol {
             response = response.header(SEC_WEBSOCKET_PROTOCOL, PROTOCOL);
         }
-        response.body(Body::empty()).map_err(web::records::internal)
+        response.body(Body::empty()).map_err(web::error::internal)
     }
 }
 

@@ -6,9 +6,7 @@ use api::anonymize::{
     AnonymizeAnswer, AnonymizeOptions, CHARACTERS_MAX, Mode, NAMES_CHARACTERS_MAX, PERSON,
     TEXTS_MAX, TYPES,
 };
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use protocol::models::{ModelId, NAMES, Task};
 use protocol::tenants::Tenant;
@@ -17,12 +15,11 @@ use protocol::{Name, windows};
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::boxed;
-use web::error::{Code, Outcome, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Outcome, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 use crate::anonymizer::Anonymizer;
@@ -35,7 +32,6 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 /// Items of `entities`, which may repeat a type.
 const ENTITIES_MAX: usize = 64;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(anonymize), Guards::WRITE)
 }
@@ -86,26 +82,20 @@ pub fn options(object: &mut Object<'_, '_>) -> Option<AnonymizeOptions> {
     operation_id = "scan_anonymize",
     responses((status = 200, description = "A result per text", body = AnonymizeAnswer),
         (status = 409, response = ProblemResponse)))]
-async fn anonymize(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Anonymize>,
-) -> Result<Response, Problem> {
+async fn anonymize(app: App, caller: Caller<SCAN>, body: Json<Anonymize>) -> HttpResult {
     let request = body.value;
     let documents = request.documents() as usize;
     caller.check_size(documents, body.digests.bytes)?;
     let tenant = caller.key().map(|key| &key.tenant);
     let names = names_model(&app, tenant, Some(&request.options)).await?;
     request.check_characters(names)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let compute = async |grant| {
         let response = request.charge_and_run(&app, &caller, &write, grant, names);
         let timely = tokio::time::timeout(TIME_MAX, Box::pin(response)).await;
         timely.map_err(|_| Problem::new(Code::Deadline))?
     };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests)
+    let once = IdempotentRequest::new(&app, &caller, body.digests)
         .demand(web::admission::documents(documents));
     once.respond(compute).await
 }
@@ -167,7 +157,7 @@ impl Anonymize {
         write: &IdempotentWrite,
         grant: Grant,
         names: Option<ModelId>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let anonymizer = Anonymizer::new(&app.system.indexes.encoders, grant, names).await;
         let anonymizer = anonymizer.map_err(|error| not_anonymized(&error, Outcome::NotApplied))?;
         let (billing, _held) = caller.billing(app);

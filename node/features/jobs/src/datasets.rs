@@ -2,8 +2,6 @@
 
 use api::List;
 use api::records::{DeletedRecord, Resource, Versioned};
-use axum::extract::State;
-use axum::response::Response;
 use protocol::jobs::Blob;
 use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
@@ -12,14 +10,12 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::HttpResult;
 use web::json::fields::future;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, is_short, require};
-use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments};
+use web::query::{FromQuery, Keyed, Page, Parameters, Query, Read, Segments};
 
 const ONE: &str = "/v1/datasets/{name}";
 const STATUSES: [(&str, &str); 3] =
@@ -29,10 +25,6 @@ const JOBS_MAX: usize = 1_000;
 /// The end of the year 9999, which is the last time that a request can name.
 const LAST_TIME: Time = Time(253_402_300_799_999);
 
-/// The key of the data set in the request path.
-type Named = Result<Segments<(RecordKey,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ)
@@ -142,10 +134,10 @@ impl FromQuery for Listing {
     params(Query<Read<Listing>>),
     responses((status = 200, description = "A page", body = List<api::datasets::Dataset>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(Read { query: Listing(index, query), consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.list_records::<Dataset>(caller.tenant, index, Read { query, consistency }).await
 }
 
@@ -153,16 +145,14 @@ async fn list(
 #[utoipa::path(get, path = ONE, tag = "datasets",
     operation_id = "datasets_get",
     params(("name" = String, Path, description = "The data set"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The data set", body = api::datasets::Dataset),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The data set", body = api::datasets::Dataset)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
-    path: Named,
+    path: Keyed,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name,)) = path?;
     app.get_record::<Dataset>(caller.tenant, name, consistency, &conditions).await
 }
@@ -173,15 +163,13 @@ async fn get(
     params(("name" = String, Path, description = "The data set; at most 200 bytes"), Conditions),
     responses((status = 200, description = "The data set as it is now", body = api::datasets::Dataset)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Dataset>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((name,)) = path?;
     app.put_record(&caller, Dataset { name, ..body.value }, &conditions, &write).await
 }
@@ -190,17 +178,14 @@ async fn put(
 #[utoipa::path(delete, path = ONE, tag = "datasets",
     operation_id = "datasets_delete",
     params(("name" = String, Path, description = "The data set"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((name,)) = path?;
     app.delete_record(&caller, RecordId::of::<Dataset>(name), &conditions, &write).await
 }

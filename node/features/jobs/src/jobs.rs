@@ -1,8 +1,6 @@
 //! `/v1/jobs`: documents that all nodes score in the background.
 
 use api::List;
-use axum::extract::State;
-use axum::response::Response;
 use axum::routing::MethodFilter;
 use protocol::documents::search::History;
 use protocol::features::Feature;
@@ -12,10 +10,9 @@ use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Time};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::history::{Listing, Rows, Words};
 use web::json::fields::priorities;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Order, Page, Parameters, Query, Read, Segments, time};
 use web::reads::{self, JobPage, JobRange};
@@ -50,7 +47,6 @@ pub use summary::TaskTotals;
 /// The job id in the request path.
 pub type Named = Result<Segments<(JobId,)>, Problem>;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(submission::submit), Guards::closed_by(&[Feature::Jobs]))
@@ -133,10 +129,10 @@ fn short_text(text: &str) -> Result<String, String> {
         description = "A page. A filter that holds for few of many jobs may fill it in part, or not \
             at all: `next_cursor` goes on")))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(Read { query, consistency }): Query<Read<JobsQuery>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let JobsQuery { page, words, filter, kind, name } = query;
     let tenant = caller.tenant;
     let ascending = page.order == Order::Ascending;
@@ -191,14 +187,13 @@ fn first_page(mut jobs: Vec<Job>, rows: usize) -> JobPage {
 #[utoipa::path(get, path = "/v1/jobs/{id}", tag = "jobs",
     operation_id = "jobs_get",
     params(("id" = String, Path, description = "The job"), Query<Read<()>>),
-    responses((status = 200, description = "The job", body = api::jobs::Job),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The job", body = api::jobs::Job)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((job,)) = path?;
     let fetched = app.fetch_with(reads::job(caller.tenant, job), consistency).await?;
     Ok(fetched.render(|job, group| api::jobs::Job::of(&job, group)))

@@ -3,9 +3,7 @@
 
 use api::files::Unread;
 use api::mbom::MbomUnread;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::shares::compute;
 use ed25519_dalek::{Signer as _, SigningKey};
 use protocol::audit::key_id;
@@ -16,11 +14,9 @@ use protocol::{Digest, Name, Reply, TenantId};
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, SCAN};
 use web::boxed;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
 use crate::jobs::submission::unread_parts;
 
@@ -41,7 +37,6 @@ const LEFT_OUT: [&str; 10] = [
     "note",
 ];
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::WRITE)
@@ -115,14 +110,8 @@ fn result(object: &mut Object<'_, '_>) -> Option<api::mbom::MbomResult> {
 #[utoipa::path(post, path = "/v1/mbom", tag = "scan",
     operation_id = "mbom_create",
     responses((status = 200, description = "The manifest; skep keeps no copy", body = api::mbom::Mbom)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Approve>,
-) -> Result<Response, Problem> {
-    let (written, json) = body.value.run(&app, &caller, &idempotency, body.digests).await?;
+async fn create(app: App, caller: Caller<SCAN>, body: Json<Approve>) -> HttpResult {
+    let (written, json) = body.value.run(&app, &caller, body.digests).await?;
     Ok(written.respond_written(StatusCode::OK, json))
 }
 
@@ -133,11 +122,10 @@ impl Approve {
         self,
         app: &App,
         caller: &Caller<SCAN>,
-        idempotency: &Idempotency,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Vec<u8>), Problem> {
         app.check_protocol(ProtocolRange::DETECTION)?;
-        let write = caller.idempotent_write(idempotency, body);
+        let write = caller.idempotent_write(body);
         let Approve { approved_by, batch_id, results } = self;
         let tenant = caller.tenant;
         let key = signing_key(app, caller.tenant)?;
@@ -190,11 +178,7 @@ fn summary(results: &[api::mbom::MbomResult]) -> api::mbom::MbomSummary {
 #[utoipa::path(get, path = "/v1/mbom/key", tag = "scan",
     operation_id = "mbom_key",
     responses((status = 200, description = "The key; it never changes", body = api::mbom::MbomKey)))]
-async fn key(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-) -> Result<axum::Json<api::mbom::MbomKey>, Problem> {
+async fn key(app: App, caller: Caller<ANY>) -> Result<axum::Json<api::mbom::MbomKey>, Problem> {
     let public = signing_key(&app, caller.tenant)?.verifying_key().to_bytes();
     Ok(axum::Json(api::mbom::MbomKey {
         key_id: key_id(&public),

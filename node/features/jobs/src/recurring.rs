@@ -7,7 +7,6 @@
 use api::records::{DeletedRecord, Resource, Versioned};
 use api::schedules::Recurrence;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
 use protocol::records::timers::{Action, Queue, Timer};
@@ -23,13 +22,12 @@ use web::auth::{Caller, JOBS_WRITE};
 use web::collections::{Erase, Export};
 use web::conditions::Conditions;
 use web::declaration::Declaration;
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::optimistic::{Cost, replacing};
 use web::portable::Kind;
 use web::query::{Consistency, Page, Read};
 use web::reads;
-use web::records::internal;
 use web::timers::{AfterRestore, TimerQueue};
 
 mod runner;
@@ -160,7 +158,7 @@ impl<R: Routine> Recurring<R> {
         key: RecordKey,
         conditions: &Conditions,
         write: &IdempotentWrite,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let id = RecordId::of::<Self>(key.clone());
         let checks = app.checks(caller.tenant, id, conditions).await?;
         let written = Self::remove(app, caller, &key, checks, write).await?;
@@ -220,7 +218,7 @@ impl<R: Routine> Recurring<R> {
         tenant: TenantId,
         key: RecordKey,
         page: Read<Page>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         app.record(tenant, RecordId::of::<Self>(key.clone()), page.consistency).await?;
         app.list_records::<Entry<R>>(tenant, Some(by_parent(key)), page).await
     }

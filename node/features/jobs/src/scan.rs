@@ -8,7 +8,6 @@ use std::time::Duration;
 use actors::models::Loaded;
 use actors::task_lines::{Document, ResultSource};
 use actors::verdict::RenderedVerdict;
-use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use protocol::{Digest, NodeId};
@@ -17,11 +16,9 @@ use serde::Serialize;
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::boxed;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::HttpResult;
 use web::json::{BodyDigests, Json, Object};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::served::PlacementReasons;
 
 mod bodies;
@@ -56,7 +53,6 @@ pub(crate) const TIME_MAX: Duration = Duration::from_millis(SLOT_TTL_MS - 10_000
 /// Bytes of a result in the response, besides its verdict.
 const RESULT_BYTES: usize = 384;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(scan), Guards::WRITE).with(handler!(analyze), Guards::WRITE)
 }
@@ -86,27 +82,15 @@ pub(crate) fn note_repeated(object: &Object<'_, '_>, list: &str, documents: &[Do
 #[utoipa::path(post, path = "/v1/scan", tag = "scan",
     operation_id = "scan_documents",
     responses((status = 200, description = "A verdict per document", body = api::scan::ScanAnswer)))]
-async fn scan(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Scan>,
-) -> Result<Response, Problem> {
-    body.value.respond(&app, &caller, &idempotency, body.digests).await
+async fn scan(app: App, caller: Caller<SCAN>, body: Json<Scan>) -> HttpResult {
+    body.value.respond(&app, &caller, body.digests).await
 }
 
 impl Scan {
     /// Admits and scores the documents, and answers with their verdicts.
     #[boxed]
-    pub async fn respond(
-        self,
-        app: &App,
-        caller: &Caller<SCAN>,
-        idempotency: &Idempotency,
-        body: BodyDigests,
-    ) -> Result<Response, Problem> {
-        let write = caller.idempotent_write(idempotency, body);
+    pub async fn respond(self, app: &App, caller: &Caller<SCAN>, body: BodyDigests) -> HttpResult {
+        let write = caller.idempotent_write(body);
         let Scan { docs, page, page_size, options } = self;
         let (ids, texts): (Vec<_>, Vec<_>) =
             docs.into_iter().map(|doc| (doc.id, doc.content)).unzip();
@@ -126,27 +110,15 @@ impl Scan {
 #[utoipa::path(post, path = "/v1/analyze", tag = "scan",
     operation_id = "scan_texts",
     responses((status = 200, description = "A verdict per text", body = api::scan::AnalyzeAnswer)))]
-async fn analyze(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Analyze>,
-) -> Result<Response, Problem> {
-    body.value.respond(&app, &caller, &idempotency, body.digests).await
+async fn analyze(app: App, caller: Caller<SCAN>, body: Json<Analyze>) -> HttpResult {
+    body.value.respond(&app, &caller, body.digests).await
 }
 
 impl Analyze {
     /// Admits and scores the texts, and answers with their verdicts.
     #[boxed]
-    pub async fn respond(
-        self,
-        app: &App,
-        caller: &Caller<SCAN>,
-        idempotency: &Idempotency,
-        body: BodyDigests,
-    ) -> Result<Response, Problem> {
-        let write = caller.idempotent_write(idempotency, body);
+    pub async fn respond(self, app: &App, caller: &Caller<SCAN>, body: BodyDigests) -> HttpResult {
+        let write = caller.idempotent_write(body);
         let Self { texts, options } = self;
         let groups = vec![Group { source: options.source.unwrap_or_default(), texts }];
         let (written, Scores { results, nodes, model }) =

@@ -2,9 +2,7 @@
 
 use api::List;
 use api::records::{DeletedRecord, Resource as _};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use protocol::Name;
 use protocol::features::Feature;
@@ -15,15 +13,12 @@ use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::fields::zone;
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
-use web::records::internal;
+use web::query::{Keyed, Page, Query, Read, key};
 use web::{closed, reads};
 
 use crate::recurring::Recurring;
@@ -43,7 +38,6 @@ const EVERY_S_MAX: u64 = 366 * 86_400;
 
 type Stored = Recurring<Schedule>;
 
-/// The operations of this file.
 pub fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::closed_by(&[Feature::Jobs]))
@@ -96,14 +90,8 @@ impl FromShape for Create {
 #[utoipa::path(post, path = "/v1/schedules", tag = "schedules",
     operation_id = "schedules_create",
     responses((status = 201, description = "The schedule", body = api::schedules::Schedule)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Create>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Create { rhythm, time_zone, catch_up, work } = body.value;
     let rhythm = rhythm.ok_or_else(|| Problem::invalid("/cron", "give either cron or every_s"))?;
     work.check()?;
@@ -138,17 +126,14 @@ async fn create(
 #[utoipa::path(post, path = "/v1/schedules/{id}/trigger", tag = "schedules",
     operation_id = "schedules_trigger",
     params(("id" = String, Path, description = "The schedule")),
-    responses((status = 200, description = "The run", body = api::schedules::ScheduleRun),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The run", body = api::schedules::ScheduleRun)))]
 async fn trigger(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let key = key(path)?;
     let now = clock::now();
     let billing = BillingContext { key: caller.key().map(|key| key.key), slot: None };
@@ -208,11 +193,7 @@ async fn controlled(
     operation_id = "schedules_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::schedules::Schedule>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<JOBS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Stored>(caller.tenant, None, page).await
 }
 
@@ -220,16 +201,14 @@ async fn list(
 #[utoipa::path(get, path = "/v1/schedules/{id}", tag = "schedules",
     operation_id = "schedules_get",
     params(("id" = String, Path, description = "The schedule"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The schedule", body = api::schedules::Schedule),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The schedule", body = api::schedules::Schedule)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Stored>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
@@ -237,17 +216,14 @@ async fn get(
 #[utoipa::path(delete, path = "/v1/schedules/{id}", tag = "schedules",
     operation_id = "schedules_delete",
     params(("id" = String, Path, description = "The schedule"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let key = controlled(&app, &caller, path).await?;
     Stored::delete(&app, &caller, key, &conditions, &write).await
 }
@@ -256,14 +232,13 @@ async fn delete(
 #[utoipa::path(get, path = "/v1/schedules/{id}/runs", tag = "schedules",
     operation_id = "schedules_runs",
     params(("id" = String, Path, description = "The schedule"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<api::schedules::ScheduleRun>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<api::schedules::ScheduleRun>)))]
 async fn runs(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     Stored::history(&app, caller.tenant, key(path)?, page).await
 }
 
@@ -271,17 +246,9 @@ async fn runs(
 #[utoipa::path(post, path = "/v1/schedules/{id}/pause", tag = "schedules",
     operation_id = "schedules_pause",
     params(("id" = String, Path, description = "The schedule")),
-    responses((status = 200, description = "It is paused", body = api::schedules::Schedule),
-        (status = 404, response = ProblemResponse)))]
-async fn pause(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    responses((status = 200, description = "It is paused", body = api::schedules::Schedule)))]
+async fn pause(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Empty>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let key = controlled(&app, &caller, path).await?;
     app.change_record(&caller, key, &write, Cost::Free, Stored::pause).await
 }
@@ -290,17 +257,14 @@ async fn pause(
 #[utoipa::path(post, path = "/v1/schedules/{id}/resume", tag = "schedules",
     operation_id = "schedules_resume",
     params(("id" = String, Path, description = "The schedule")),
-    responses((status = 200, description = "It is active", body = api::schedules::Schedule),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is active", body = api::schedules::Schedule)))]
 async fn resume(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let key = controlled(&app, &caller, path).await?;
     app.change_record(&caller, key, &write, Cost::Units(0), |schedule: &mut Stored| {
         schedule.resume(&caller)

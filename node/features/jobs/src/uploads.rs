@@ -6,9 +6,7 @@ use api::List;
 use api::records::{DeletedRecord, Resource as _};
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use axum::routing::MethodFilter;
 use protocol::id::FileId;
 use protocol::records::{Admission, Check, Transaction};
@@ -19,13 +17,12 @@ use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::body::BodyStream;
 use web::conditions::Conditions;
 use web::context::Context;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::contended;
-use web::query::{NoQuery, Page, Query, Read, Segments};
+use web::query::{Keyed, Page, Query, Read, Segments};
 use web::signed::{self, Signed};
 
 use crate::uploads::content::{admit_content, receive};
@@ -56,9 +53,6 @@ const ACTOR: &str = "signed-url";
 /// Attempts to write a file while other requests change it.
 const ATTEMPTS_MAX: usize = 8;
 
-type Named = Result<Segments<(FileId,)>, Problem>;
-
-/// The operations of this file.
 pub fn operations() -> Operations {
     announcement_route()
         .with(handler!(list), Guards::READ)
@@ -84,13 +78,13 @@ pub fn announcement_route() -> Operations {
         (status = 403, response = ProblemResponse), (status = 409, response = ProblemResponse),
         (status = 413, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     Signed(tenant): Signed,
-    path: Named,
+    path: Keyed<FileId>,
     Extension(context): Extension<Arc<Context>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let open = async || match stored_file(&app, tenant, id).await? {
         (file, _) if file.is_complete => {
@@ -136,16 +130,14 @@ async fn put(
     operation_id = "uploads_complete",
     params(("id" = String, Path, description = "The file")),
     responses((status = 200, description = "It is complete", body = api::uploads::UploadedFile),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn complete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<FileId>,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((id,)) = path?;
     let viewpoint = caller.viewpoint(&app).await?;
     for _ in 0..ATTEMPTS_MAX {
@@ -162,7 +154,7 @@ async fn complete(
     Err(contended())
 }
 
-fn respond(written: CommittedWrite, file: File) -> Result<Response, Problem> {
+fn respond(written: CommittedWrite, file: File) -> HttpResult {
     let Reply::Transacted(versions) = &written.reply else { return Err(Code::Internal.into()) };
     let shown = file.show((*versions.first().ok_or(Code::Internal)?).into());
     Ok(written.respond(StatusCode::OK, &shown))
@@ -174,10 +166,10 @@ fn respond(written: CommittedWrite, file: File) -> Result<Response, Problem> {
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::uploads::UploadedFile>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let own = caller.viewpoint(&app).await?.limited_to().map(by_user);
     app.list_records::<File>(caller.tenant, own, page).await
 }
@@ -186,16 +178,14 @@ async fn list(
 #[utoipa::path(get, path = ONE, tag = "uploads",
     operation_id = "uploads_get",
     params(("id" = String, Path, description = "The file"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The file", body = api::uploads::UploadedFile),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The file", body = api::uploads::UploadedFile)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<FileId>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     check_reach(&app, &caller, id).await?;
     app.get_record::<File>(caller.tenant, File::record(id).key, consistency, &conditions).await
@@ -205,17 +195,14 @@ async fn get(
 #[utoipa::path(delete, path = ONE, tag = "uploads",
     operation_id = "uploads_delete",
     params(("id" = String, Path, description = "The file"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed<FileId>,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((id,)) = path?;
     if let Err(problem) = check_reach(&app, &caller, id).await {
         let first = app.replay_or(problem, caller.tenant, &write).await?;

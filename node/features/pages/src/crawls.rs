@@ -1,8 +1,6 @@
 //! `/v1/crawls`: submits a job of the type `crawl`. The routes of jobs show and control it.
 
 use api::jobs::Submitted;
-use axum::extract::State;
-use axum::response::Response;
 use jobs::submission::{Submit, submitted};
 use protocol::features::Feature;
 use protocol::jobs::JobType;
@@ -11,11 +9,9 @@ use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
 use web::boxed;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
 use crate::workloads::crawl::{
     CONCURRENCY_MAX, DEPTH_MAX, PAGES_MAX, PATTERN_CHARS_MAX, PATTERNS_MAX, Rules,
@@ -23,7 +19,6 @@ use crate::workloads::crawl::{
 
 use crate::extract::{self, problem_at};
 
-/// The operations of this file.
 pub fn operations() -> Operations {
     Operations::new().with(handler!(crawl), Guards::closed_by(&[Feature::Jobs, Feature::Extract]))
 }
@@ -87,14 +82,8 @@ pub fn pattern(text: &str) -> Result<String, String> {
 #[utoipa::path(post, path = "/v1/crawls", tag = "extract",
     operation_id = "extract_crawl",
     responses((status = 202, description = "The job; it has a result for each page", body = Submitted)))]
-async fn crawl(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Crawl>,
-) -> Result<Response, Problem> {
-    let written = submit(&app, &caller, &idempotency, body.digests, body.value.0).await?;
+async fn crawl(app: App, caller: Caller<JOBS_WRITE>, body: Json<Crawl>) -> HttpResult {
+    let written = submit(&app, &caller, body.digests, body.value.0).await?;
     submitted(&app, caller.tenant, written)
 }
 
@@ -103,11 +92,10 @@ async fn crawl(
 pub async fn submit(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
-    idempotency: &Idempotency,
     body: BodyDigests,
     job: Submit,
 ) -> Result<CommittedWrite, Problem> {
-    let write = caller.idempotent_write(idempotency, body);
+    let write = caller.idempotent_write(body);
     caller.check_size(job.documents.len(), body.bytes)?;
     let grant = match caller.admit(app, &write, job.demand()).await? {
         Admitted::Work(grant) => grant,

@@ -1,9 +1,7 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
 use api::extract::{Extraction, Format};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use fetch::extract::{ExtractError, Options};
 use fetch::outbound::parse_url;
@@ -18,19 +16,17 @@ use protocol::versions::ProtocolRange;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::boxed;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 use web::replies::IdempotentRequest;
 
 /// Largest request, and largest file.
 const INPUT_BYTES_MAX: usize = 16 << 20;
 const NODES_MAX: usize = 100_000;
 
-/// The operations of this file.
 pub fn operations() -> Operations {
     Operations::new().with(handler!(extract), Guards::closed_by(&[Feature::Extract]))
 }
@@ -92,19 +88,13 @@ pub(super) fn format(item: Item<'_, '_>) -> Option<Format> {
     operation_id = "extract_content",
     responses((status = 200, description = "The content", body = Extraction),
         (status = 422, response = ProblemResponse)))]
-async fn extract(
-    State(app): State<App>,
-    caller: Caller<SCAN>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Extract>,
-) -> Result<Response, Problem> {
+async fn extract(app: App, caller: Caller<SCAN>, body: Json<Extract>) -> HttpResult {
     let Extract(input, options) = body.value;
     if matches!(input, Input::File(_)) && !caller.scopes().has(Scope::JobsRead) {
         return Err(Problem::scope_missing(Scope::JobsRead.name()));
     }
     caller.check_size(1, body.digests.bytes)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let upload = if let Input::File(id) = &input { RecordKey::parse(id).ok() } else { None };
     let compute = async |grant| {
         let page = page_of(&app, &caller, grant, input, options).await?;
@@ -115,7 +105,7 @@ async fn extract(
         }
         Ok(response)
     };
-    let once = IdempotentRequest::new(&app, &caller, &idempotency, body.digests).demand(demand(1));
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand(1));
     once.respond(compute).await
 }
 

@@ -2,9 +2,7 @@
 
 use api::List;
 use api::records::DeletedRecord;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use fetch::outbound;
 use jobs::recurring::Recurring;
 use protocol::features::Feature;
@@ -13,14 +11,13 @@ use protocol::records::RecordKey;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::portable::{Kind, require};
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
+use web::query::{Keyed, Page, Query, Read, key};
 use web::{boxed, closed};
 
 mod check;
@@ -35,7 +32,6 @@ pub const EVERY_S: std::ops::RangeInclusive<u64> = 60..=366 * 86_400;
 /// A watch as it is stored.
 pub type Stored = Recurring<Watch>;
 
-/// The operations of this file.
 pub fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::closed_by(&[Feature::Extract]))
@@ -93,14 +89,8 @@ pub(crate) fn portable() -> Kind {
 #[utoipa::path(post, path = "/v1/watches", tag = "watches",
     operation_id = "watches_create",
     responses((status = 201, description = "The watch", body = api::watches::Watch)))]
-async fn create(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Watch>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Watch>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let (written, shown) = add(&app, &caller, &write, body.value, "/callback_url").await?;
     Ok(written.respond(StatusCode::CREATED, &shown))
 }
@@ -130,11 +120,7 @@ pub async fn add(
     operation_id = "watches_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::watches::Watch>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<JOBS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Stored>(caller.tenant, None, page).await
 }
 
@@ -142,16 +128,14 @@ async fn list(
 #[utoipa::path(get, path = "/v1/watches/{id}", tag = "watches",
     operation_id = "watches_get",
     params(("id" = String, Path, description = "The watch"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The watch", body = api::watches::Watch),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The watch", body = api::watches::Watch)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Stored>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
@@ -159,17 +143,14 @@ async fn get(
 #[utoipa::path(delete, path = "/v1/watches/{id}", tag = "watches",
     operation_id = "watches_delete",
     params(("id" = String, Path, description = "The watch"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     Stored::delete(&app, &caller, key(path)?, &conditions, &write).await
 }
 
@@ -177,14 +158,13 @@ async fn delete(
 #[utoipa::path(get, path = "/v1/watches/{id}/events", tag = "watches",
     operation_id = "watches_events",
     params(("id" = String, Path, description = "The watch"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<api::watches::WatchEvent>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<api::watches::WatchEvent>)))]
 async fn events(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     Stored::history(&app, caller.tenant, key(path)?, page).await
 }
 
@@ -192,17 +172,9 @@ async fn events(
 #[utoipa::path(post, path = "/v1/watches/{id}/pause", tag = "watches",
     operation_id = "watches_pause",
     params(("id" = String, Path, description = "The watch")),
-    responses((status = 200, description = "It is paused", body = api::watches::Watch),
-        (status = 404, response = ProblemResponse)))]
-async fn pause(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    responses((status = 200, description = "It is paused", body = api::watches::Watch)))]
+async fn pause(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Empty>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     app.change_record(&caller, key(path)?, &write, Cost::Free, Stored::pause).await
 }
 
@@ -210,17 +182,14 @@ async fn pause(
 #[utoipa::path(post, path = "/v1/watches/{id}/resume", tag = "watches",
     operation_id = "watches_resume",
     params(("id" = String, Path, description = "The watch")),
-    responses((status = 200, description = "It is active", body = api::watches::Watch),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is active", body = api::watches::Watch)))]
 async fn resume(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     app.change_record(&caller, key(path)?, &write, Cost::Units(0), |watch: &mut Stored| {
         watch.resume(&caller)
     })

@@ -10,9 +10,8 @@ use protocol::records::{Collection, RecordId, RecordKey, RecordVersion};
 use protocol::{Digest, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::query::Consistency;
-use web::records::internal;
 
 /// Longest address that SMTP can carry.
 pub(crate) const ADDRESS_BYTES_MAX: usize = 254;

@@ -9,9 +9,8 @@ use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
-use web::records::internal;
 use web::{domains, reads};
 
 use crate::accounts::{Account, AddressKey};

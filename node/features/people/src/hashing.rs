@@ -14,9 +14,8 @@ use tokio::sync::oneshot;
 use tracing::warn;
 use unicode_normalization::UnicodeNormalization as _;
 use web::app::App;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::json::Item;
-use web::records::internal;
 
 use crate::queues::{PLACES_MAX, WAIT_MAX, overloaded};
 

@@ -9,8 +9,7 @@ use protocol::records::Write;
 use protocol::tenants::Tenant;
 use protocol::{TenantId, Time};
 use web::app::App;
-use web::error::Problem;
-use web::records::internal;
+use web::error::{Problem, internal};
 
 use crate::settings::Settings;
 use crate::tokens::LinkToken;

@@ -3,20 +3,16 @@
 //! Invariant: a new password comes with a new generation of sessions, so it ends the old ones in the same write.
 
 use api::people::PasswordSet;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::people::User;
 use protocol::records::{RecordKey, Transaction};
 use web::app::App;
 use web::auth::{ANY, Caller};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::NoQuery;
 
 use crate::accounts::{Account, AddressKey};
 use crate::gate::{self, Guess};
@@ -62,14 +58,8 @@ impl FromShape for ChangePassword {
     responses((status = 200, description = "The password is changed", body = PasswordSet),
         (status = 409, response = ProblemResponse),
         (status = 429, response = ProblemResponse)))]
-async fn change(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: SecretBody<ChangePassword>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn change(app: App, caller: Caller<ANY>, body: SecretBody<ChangePassword>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let account = own_account(&app, &caller).await?;
     let shown = shown(&account);
     // The current password of a repeated request is no longer the right one.

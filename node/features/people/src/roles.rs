@@ -4,9 +4,8 @@
 
 use api::List;
 use api::records::DeletedRecord;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::keys::{Scope, Scopes};
 use protocol::people::{FixedRole, Role, User};
@@ -18,22 +17,16 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, internal};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::{NoQuery, Segments};
+use web::query::{Keyed, Segments};
 use web::reads;
-use web::records::internal;
 
 const ONE: &str = "/v1/roles/{name}";
 
-/// The role name in the request path.
-type Named = Result<Segments<(RecordKey,)>, Problem>;
-
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ)
@@ -80,11 +73,7 @@ impl FromShape for PutRole {
 #[utoipa::path(get, path = "/v1/roles", tag = "roles",
     operation_id = "roles_list",
     responses((status = 200, description = "All of them", body = List<api::people::Role>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<KEYS_READ>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<KEYS_READ>) -> HttpResult {
     let mut roles = Vec::from(FixedRole::ALL.map(|role| shown(role.name(), role.scopes())));
     for (_, record) in first::<Role>(&app, caller.tenant, None, Role::RECORDS_MAX).await? {
         let role: Role = record.value().map_err(internal)?;
@@ -97,14 +86,8 @@ async fn list(
 #[utoipa::path(get, path = ONE, tag = "roles",
     operation_id = "roles_get",
     params(("name" = String, Path, description = "The role")),
-    responses((status = 200, description = "The role", body = api::people::Role),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    caller: Caller<KEYS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The role", body = api::people::Role)))]
+async fn get(app: App, caller: Caller<KEYS_READ>, path: Keyed) -> HttpResult {
     let Segments((name,)) = path?;
     let scopes = role_scopes(&app, caller.tenant, &name).await?.ok_or_else(Problem::not_found)?;
     Ok(axum::Json(shown(name.as_str(), scopes)).into_response())
@@ -116,15 +99,8 @@ async fn get(
     params(("name" = String, Path, description = "The role; at most 200 bytes")),
     responses((status = 200, description = "The role", body = api::people::Role),
         (status = 409, response = ProblemResponse)))]
-async fn put(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<PutRole>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+async fn put(app: App, caller: Caller<KEYS_WRITE>, path: Keyed, body: Json<PutRole>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((name,)) = path?;
     let role = Role { name, scopes: body.value.0 };
     check_covers(&caller, role.scopes)?;
@@ -144,16 +120,9 @@ async fn put(
     operation_id = "roles_delete",
     params(("name" = String, Path, description = "The role")),
     responses((status = 200, description = "The role is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn delete(app: App, caller: Caller<KEYS_WRITE>, path: Keyed) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((name,)) = path?;
     let decide = || async { Ok((deletion(&app, &caller, &name).await?, ())) };
     let terms = (StatusCode::OK, Cost::Free);

@@ -14,10 +14,9 @@ use tracing::warn;
 use web::app::App;
 use web::auth::tokens::{self, ACCESS_TOKEN_S};
 use web::context::Context;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::operations::{Guards, Operations, handler};
 use web::reads;
-use web::records::internal;
 
 use crate::anonymous;
 use crate::tokens::{Carrier, RefreshToken};

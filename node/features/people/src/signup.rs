@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use api::people::SignedUp;
 use api::records::Resource as _;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::people::{FixedRole, User};
 use protocol::plans::{BuiltInPlan, Overrides};
 use protocol::records::RecordKey;
@@ -16,14 +15,13 @@ use tracing::warn;
 use web::app::{App, CommittedWrite, Proposed};
 use web::boxed;
 use web::context::Context;
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::first_key::FirstKey;
-use web::idempotency::Idempotency;
+use web::idempotency::IdempotencyKey;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
-use web::records::internal;
 
 use crate::accounts::AddressKey;
 use crate::attempts::{Attempt, Counter, SIGNUPS, client_of};
@@ -32,7 +30,6 @@ use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
 use crate::settings::Settings;
 use crate::{anonymous, directory, gate, mail, users};
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(sign_up), Guards::OPEN)
 }
@@ -66,12 +63,7 @@ impl FromShape for SignUp {
     responses((status = 201, description = "The tenant, its key and its admin", body = SignedUp),
         (status = 404, response = ProblemResponse),
         (status = 429, response = ProblemResponse)))]
-async fn sign_up(
-    State(app): State<App>,
-    _: NoQuery,
-    _: Idempotency,
-    body: SecretBody<SignUp>,
-) -> Result<Response, Problem> {
+async fn sign_up(app: App, _: NoQuery, _: IdempotencyKey, body: SecretBody<SignUp>) -> HttpResult {
     let shown = body.value.carry_out(&app, &body.context).await?;
     Ok((StatusCode::CREATED, axum::Json(shown)).into_response())
 }

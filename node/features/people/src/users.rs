@@ -2,9 +2,7 @@
 
 use api::List;
 use api::records::{DeletedRecord, Resource as _};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::Command;
 use protocol::id::base62_of_u128;
 use protocol::people::User;
@@ -13,14 +11,11 @@ use web::app::{App, CommittedWrite};
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, contended};
-use web::query::{NoQuery, Page, Query, Read, Segments};
-use web::records::internal;
+use web::query::{Page, Query, Read, Segments};
 use web::replies::first_response_gone;
 
 use crate::accounts::{Account, AddressKey, UserAddress};
@@ -72,11 +67,7 @@ impl FromShape for PutUser {
     operation_id = "users_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::people::User>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<KEYS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<KEYS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<User>(caller.tenant, None, page).await
 }
 
@@ -84,16 +75,14 @@ async fn list(
 #[utoipa::path(get, path = ONE, tag = "users",
     operation_id = "users_get",
     params(("name" = String, Path, description = "The user"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The user", body = api::people::User),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The user", body = api::people::User)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((name,)) = path?;
     app.get_record::<User>(caller.tenant, name, consistency, &conditions).await
 }
@@ -104,15 +93,13 @@ async fn get(
     params(("name" = String, Path, description = "The user; at most 200 bytes"), Conditions),
     responses((status = 200, description = "The user", body = api::people::User)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<PutUser>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((name,)) = path?;
     let PutUser(role) = body.value;
     let checks = app.checks(caller.tenant, RecordId::of::<User>(name.clone()), &conditions).await?;
@@ -161,16 +148,9 @@ async fn shown_unless_deleted(
 #[utoipa::path(delete, path = ONE, tag = "users",
     operation_id = "users_delete",
     params(("name" = String, Path, description = "The user")),
-    responses((status = 200, description = "The user is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    responses((status = 200, description = "The user is deleted", body = DeletedRecord)))]
+async fn delete(app: App, caller: Caller<KEYS_WRITE>, path: Named) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((name,)) = path?;
     for _ in 0..ATTEMPTS_MAX {
         let deletion = Deletion::of(&app, &caller, &name).await?;

@@ -3,8 +3,6 @@
 use api::List;
 use api::pipelines::{PipelineStep, StepType};
 use api::records::DeletedRecord;
-use axum::extract::State;
-use axum::response::Response;
 use jobs::runs::Pipeline;
 use protocol::features::Feature;
 use protocol::records::{RecordId, RecordKey};
@@ -12,14 +10,11 @@ use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
-use web::records::internal;
+use web::query::{Keyed, Page, Query, Read, key};
 
 use crate::graph::Graph;
 use crate::options;
@@ -107,16 +102,14 @@ fn step_name(item: Item<'_, '_>) -> Option<String> {
     params(("name" = String, Path, description = "The pipeline"), Conditions),
     responses((status = 200, description = "The pipeline", body = api::pipelines::Pipeline)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Put>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_caller(&app, &caller).await?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let pipeline = Pipeline { name: key(path)?, steps: body.value.0 };
     check(&pipeline.steps)?;
     app.put_record(&caller, pipeline, &conditions, &write).await
@@ -126,44 +119,35 @@ async fn put(
 #[utoipa::path(get, path = "/v1/pipelines", tag = "pipelines", operation_id = "pipelines_list",
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::pipelines::Pipeline>)))]
-async fn list(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+async fn list(app: App, caller: Caller<JOBS_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
     app.list_records::<Pipeline>(caller.tenant, None, page).await
 }
 
 /// One pipeline
 #[utoipa::path(get, path = ONE, tag = "pipelines", operation_id = "pipelines_get",
     params(("name" = String, Path, description = "The pipeline"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The pipeline", body = api::pipelines::Pipeline),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The pipeline", body = api::pipelines::Pipeline)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.get_record::<Pipeline>(caller.tenant, key(path)?, read.consistency, &conditions).await
 }
 
 /// Delete a pipeline; its runs stay
 #[utoipa::path(delete, path = ONE, tag = "pipelines", operation_id = "pipelines_delete",
     params(("name" = String, Path, description = "The pipeline"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_caller(&app, &caller).await?;
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     app.delete_record(&caller, RecordId::of::<Pipeline>(key(path)?), &conditions, &write).await
 }

@@ -15,10 +15,9 @@ use protocol::records::{RecordId, Transaction, Write};
 use protocol::tenants::Tenant;
 use protocol::{TenantId, Time};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::optimistic::contended;
 use web::query::Consistency;
-use web::records::internal;
 use web::timers::tenant_rests;
 use web::{closed, reads};
 

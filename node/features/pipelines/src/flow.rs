@@ -15,9 +15,8 @@ use protocol::jobs::{Blob, Job, Status, Task, TaskState};
 use protocol::{Digest, JobId, TenantId};
 use serde::de::DeserializeOwned;
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::reads;
-use web::records::internal;
 
 use crate::graph::{Graph, Source};
 

@@ -4,10 +4,9 @@ use api::List;
 use api::pipelines::{PipelineRun, RejectedDocument, RunStatus};
 use api::records::DeletedRecord;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use base::clock;
 use jobs::runs::{NewInput, Pipeline, Run};
 use protocol::documents::ExternalId;
@@ -17,18 +16,15 @@ use protocol::{TenantId, Time};
 use web::admission::Admitted;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::grants::Viewpoint;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::{
-    Consistency, FromQuery, Keyed, NoQuery, Order, Page, Parameters, Query, Read, key,
-};
+use web::query::{Consistency, FromQuery, Keyed, Order, Page, Parameters, Query, Read, key};
 use web::quoted::Quoted;
-use web::records::internal;
 use web::{closed, memory};
 
 use crate::definitions::check_caller;
@@ -77,19 +73,11 @@ impl FromShape for Retry {
 /// Start a run of a pipeline
 #[utoipa::path(post, path = "/v1/pipelines/{name}/runs", tag = "pipelines", operation_id = "pipelines_run",
     params(("name" = String, Path, description = "The pipeline")),
-    responses((status = 202, description = "The run; it survives the loss of any node", body = PipelineRun),
-        (status = 404, response = ProblemResponse)))]
-async fn start(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Start>,
-) -> Result<Response, Problem> {
+    responses((status = 202, description = "The run; it survives the loss of any node", body = PipelineRun)))]
+async fn start(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Start>) -> HttpResult {
     check_caller(&app, &caller).await?;
     closed::check(caller.key(), [Feature::Jobs].into_iter().collect())?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
     let Start(input) = body.value;
     caller.check_size(0, body.digests.bytes)?;
@@ -137,10 +125,10 @@ impl FromQuery for Listing {
     params(Query<Read<Listing>>),
     responses((status = 200, description = "A page", body = List<PipelineRun>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     Query(Read { query: Listing { pipeline, page }, consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let page = Read { query: page, consistency };
     app.list_records::<Run>(caller.tenant, pipeline.map(Run::of_pipeline), page).await
 }
@@ -148,14 +136,8 @@ async fn list(
 /// One run, with the present counts of its steps
 #[utoipa::path(get, path = ONE, tag = "runs", operation_id = "runs_get",
     params(("id" = String, Path, description = "The run")),
-    responses((status = 200, description = "The run", body = PipelineRun),
-        (status = 404, response = ProblemResponse)))]
-async fn get(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Keyed,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The run", body = PipelineRun)))]
+async fn get(app: App, caller: Caller<JOBS_READ>, path: Keyed) -> HttpResult {
     let id = RecordId::of::<Run>(key(path)?);
     let (record, served) = app.record(caller.tenant, id, Consistency::Linearizable).await?;
     let run = record.value().map_err(internal)?;
@@ -166,10 +148,9 @@ async fn get(
 /// The documents that the steps of a run have quarantined or failed
 #[utoipa::path(get, path = "/v1/runs/{id}/rejected", tag = "runs", operation_id = "runs_rejected",
     params(("id" = String, Path, description = "The run"), Query<Page>),
-    responses((status = 200, description = "A page, in the order of the steps", body = List<RejectedDocument>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page, in the order of the steps", body = List<RejectedDocument>)))]
 async fn rejected(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Keyed,
     Query(page): Query<Page>,
@@ -221,16 +202,14 @@ async fn is_hidden(app: &App, viewpoint: &Viewpoint, run: &Run, id: &str) -> Res
 #[utoipa::path(post, path = "/v1/runs/{id}/cancel", tag = "runs", operation_id = "runs_cancel",
     params(("id" = String, Path, description = "The run")),
     responses((status = 200, description = "It is cancelled", body = PipelineRun),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn cancel(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let cancel = |run: &mut Run, now| {
         if run.status == RunStatus::Completed {
             return Err(conflict("the run has completed"));
@@ -245,16 +224,9 @@ async fn cancel(
 #[utoipa::path(post, path = "/v1/runs/{id}/retry", tag = "runs", operation_id = "runs_retry",
     params(("id" = String, Path, description = "The run, which has failed")),
     responses((status = 202, description = "It is running", body = PipelineRun),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn retry(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Retry>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+        (status = 409, response = ProblemResponse)))]
+async fn retry(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Retry>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Retry(is_forced) = body.value;
     let retry = |run: &mut Run, now| {
         if run.status != RunStatus::Failed {
@@ -291,7 +263,7 @@ async fn change(
     write: &IdempotentWrite,
     terms @ (status, _): (StatusCode, Cost),
     change: impl Fn(&mut Run, Time) -> Result<(), Problem>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_caller(app, caller).await?;
     let id = key(path)?;
     let decide = || async {
@@ -316,16 +288,10 @@ async fn change(
 #[utoipa::path(delete, path = ONE, tag = "runs", operation_id = "runs_delete",
     params(("id" = String, Path, description = "The run")),
     responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
+        (status = 409, response = ProblemResponse)))]
+async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Keyed) -> HttpResult {
     check_caller(&app, &caller).await?;
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let id = key(path)?;
     let decide = || async {
         let (run, version) = find(&app, caller.tenant, &id).await?;

@@ -3,9 +3,7 @@
 use api::List;
 use api::collections::DocumentCollection;
 use api::records::Resource as _;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::documents::Policy;
 use protocol::keys::Scope;
 use protocol::records::{Collection, RecordKey, Transaction, Write};
@@ -14,19 +12,15 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
-use web::records::internal;
+use web::query::{Keyed, Page, Query, Read, key};
 
 const ONE: &str = "/v1/collections/{name}";
 const RETENTION_DAYS_MAX: u32 = 36_500;
 
-/// The operations of this file.
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ.while_suspended())
@@ -79,10 +73,10 @@ impl FromShape for Rules {
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<DocumentCollection>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_reader(&app, &caller).await?;
     app.list_records::<Policy>(caller.tenant, None, page).await
 }
@@ -90,16 +84,14 @@ async fn list(
 /// The retention and the legal hold of a collection
 #[utoipa::path(get, path = ONE, tag = "collections", operation_id = "collections_get",
     params(("name" = String, Path, description = "The collection"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "Its rules", body = DocumentCollection),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "Its rules", body = DocumentCollection)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     check_reader(&app, &caller).await?;
     app.get_record::<Policy>(caller.tenant, key(path)?, consistency, &conditions).await
 }
@@ -114,15 +106,13 @@ async fn check_reader(app: &App, caller: &Caller<DOCUMENTS_READ>) -> Result<(), 
     params(("name" = String, Path, description = "The collection; at most 200 bytes"), Conditions),
     responses((status = 200, description = "Its rules as they are now", body = DocumentCollection)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     path: Keyed,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Rules>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
     let Rules { retention_days, legal_hold, audit_reads } = body.value;
     // A retention deletes documents.

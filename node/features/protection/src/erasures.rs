@@ -2,24 +2,22 @@
 
 use api::List;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use documents::Redliner;
 use protocol::id::DocumentId;
 use protocol::records::{Collection as _, Record, RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::grants::user_entry;
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
-use web::query::{Keyed, NoQuery, Page, Query, Read, key};
-use web::records::internal;
+use web::query::{Keyed, Page, Query, Read, key};
+use web::sweep::DOCUMENTS_MAX;
 
 mod certificate;
 mod clear;
@@ -27,7 +25,7 @@ pub(crate) mod record;
 mod request;
 mod runner;
 
-use record::{DOCUMENTS_MAX, Erasure, Stage};
+use record::{Erasure, Stage};
 use request::Request;
 pub(crate) use runner::TIMERS;
 
@@ -62,18 +60,12 @@ impl FromShape for Request {
     responses((status = 202, description = "The named documents and the user are deleted, and the erasure runs",
             body = api::erasures::Erasure),
         (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-async fn create(
-    State(app): State<App>,
-    eraser: Redliner,
-    query: Result<NoQuery, Problem>,
-    idempotency: Idempotency,
-    body: Result<Json<Request>, Problem>,
-) -> Result<Response, Problem> {
-    let body = query.and(body).and_then(|body| body.value.check().map(|()| body));
+async fn create(app: App, eraser: Redliner, body: Result<Json<Request>, Problem>) -> HttpResult {
+    let body = body.and_then(|body| body.value.check().map(|()| body));
     let body = eraser.or_missing_scope(body)?;
     let Redliner(caller) = eraser;
     app.check_protocol(ProtocolRange::PROTECTION)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let decide = || body.value.decide(&app, &caller);
     let terms = (StatusCode::ACCEPTED, Cost::Free);
     let committed = app.commit_decision(&caller, &write, terms, decide).await;
@@ -95,10 +87,10 @@ async fn create(
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::erasures::Erasure>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let own = caller.viewpoint(&app).await?.limited_to().map(|user| user_entry(user, ""));
     let show = |_, record: Record| Some(record.value::<Erasure>().ok()?.shown());
     app.record_page(caller.tenant, (Some(Erasure::NAME), own), page, show).await
@@ -107,14 +99,13 @@ async fn list(
 /// One erasure, with its certificate when it is completed
 #[utoipa::path(get, path = "/v1/erasures/{id}", tag = "erasures", operation_id = "erasures_get",
     params(("id" = String, Path, description = "The erasure"), Query<Read<()>>),
-    responses((status = 200, description = "The erasure", body = api::erasures::Erasure),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The erasure", body = api::erasures::Erasure)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     path: Keyed,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = RecordId::of::<Erasure>(key(path)?);
     let (record, served) = app.record(caller.tenant, id, consistency).await?;
     let erasure: Erasure = record.value().map_err(internal)?;

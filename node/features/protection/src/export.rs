@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use api::portability::{ImportedPart, PART_BYTES_MAX};
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
-use axum::response::Response;
 use base::shares::Pool;
 use protocol::TenantId;
 use protocol::audit::retention::DAYS_MAX;
@@ -22,8 +20,7 @@ use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{ANY, Caller, Operator};
 use web::body::BodyStream;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
@@ -87,11 +84,7 @@ impl FromQuery for Subject {
     responses((status = 200, description = "JSON Lines and texts; `manifest.json` is the last file",
             body = inline(Binary), content_type = "application/x-tar"),
         (status = 404, response = ProblemResponse)))]
-async fn export(
-    State(app): State<App>,
-    caller: Caller<ANY>,
-    Query(Subject(name)): Query<Subject>,
-) -> Result<Response, Problem> {
+async fn export(app: App, caller: Caller<ANY>, Query(Subject(name)): Query<Subject>) -> HttpResult {
     check_scopes(&caller, name.as_ref())?;
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
@@ -150,22 +143,20 @@ impl FromQuery for Mode {
     params(("id" = String, Path, description = "The tenant"), Query<Mode>),
     request_body(content = inline(Binary), content_type = "application/x-tar"),
     responses((status = 200, description = "The part is valid, and stored unless this is a dry run", body = ImportedPart),
-        (status = 404, response = ProblemResponse),
         (status = 409, response = ProblemResponse)))]
 async fn import_part(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Result<Segments<(TenantId,)>, Problem>,
     Query(mode): Query<Mode>,
-    idempotency: Idempotency,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((tenant,)) = path?;
     app.check_protocol(ProtocolRange::PROTECTION)?;
     let entries = Entries::new(BodyStream::begin(&headers, body, PART_BYTES_MAX as usize)?);
     let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
     let _turn = IMPORTS.take(tenant, 1, TURN_WAIT).await?;
     let import = Import { app: &app, tenant, request_bytes_max: stored.limits().max_bytes, mode };
-    import.run(entries, |digests| operator.idempotent_write(&idempotency, digests)).await
+    import.run(entries, |digests| operator.idempotent_write(digests)).await
 }

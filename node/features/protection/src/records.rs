@@ -2,16 +2,13 @@
 
 use api::List;
 use api::records::ExportedRecord;
-use axum::extract::State;
-use axum::response::Response;
 use protocol::TenantId;
 use protocol::operators::Right;
 use protocol::records::{Record, RecordId};
 use web::app::App;
 use web::auth::Operator;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::json::WithStored;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{Page, Query, Read, Segments};
 
@@ -23,14 +20,13 @@ pub(crate) fn operations() -> Operations {
 #[utoipa::path(get, path = "/v1/tenants/{id}/records", tag = "tenants",
     operation_id = "tenants_records",
     params(("id" = String, Path, description = "The tenant"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<ExportedRecord>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<ExportedRecord>)))]
 async fn export(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: Result<Segments<(TenantId,)>, Problem>,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((tenant,)) = path?;
     let show = |id: RecordId, record: Record| {
         let stored: Box<serde_json::value::RawValue> = record.value().ok()?;

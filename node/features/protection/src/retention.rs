@@ -5,8 +5,7 @@ use protocol::audit::RequestInfo;
 use protocol::documents::{Document, Policy};
 use protocol::records::{Check, Page, Record, RecordId, Transaction, Write};
 use protocol::{Command, Time};
-use web::error::Problem;
-use web::records::internal;
+use web::error::{Problem, internal};
 use web::sweep::Sweep;
 
 const DAY_MS: u64 = 86_400_000;

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use api::List;
 use api::regions::Region;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use futures::future::try_join_all;
 use protocol::nodes::{self, ClusterMap, Command, Node, RegionCommand, SHARDS_MAX};
 use protocol::operators::Right;
@@ -14,12 +12,11 @@ use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name};
 use web::app::App;
 use web::auth::Operator;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 use web::reads;
 
 use crate::view;
@@ -34,11 +31,7 @@ pub(crate) fn operations() -> Operations {
 #[utoipa::path(get, path = "/admin/v1/regions", tag = "cluster",
     operation_id = "regions_list",
     responses((status = 200, description = "All regions, by name", body = List<Region>)))]
-async fn list(
-    State(app): State<App>,
-    _: Operator,
-    _: NoQuery,
-) -> Result<axum::Json<List<Region>>, Problem> {
+async fn list(app: App, _: Operator) -> Result<axum::Json<List<Region>>, Problem> {
     app.sync_map().await?;
     let map = app.map()?;
     let regions = map.regions().into_values().map(|it| view::region(&app, &map, it)).collect();
@@ -74,19 +67,17 @@ impl FromShape for Definition {
     operation_id = "regions_put",
     params(("name" = String, Path, description = "The value of the label `region` of its nodes")),
     responses((status = 200, description = "The region; it takes tenants when its shards have moved", body = Region),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Result<Segments<(Name,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Definition>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((region,)) = path?;
     view::name(region.as_str()).map_err(|_| Problem::not_found())?;
     app.check_protocol(ProtocolRange::REGIONS)?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let Definition { shards: total, standby } = body.value;
     if standby.as_ref() == Some(&region) {
         return Err(Problem::invalid("/standby", "must be another region"));

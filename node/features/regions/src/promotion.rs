@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::regions::{PromotedRegion, Promotion, RegionState};
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::nodes::{ClusterMap, Command, Placement, RegionCommand, Residence};
 use protocol::operators::Right;
 use protocol::versions::ProtocolRange;
@@ -14,12 +12,11 @@ use protocol::{GroupId, Name, ReplicaId, Time};
 use tracing::warn;
 use web::app::App;
 use web::auth::Operator;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
+use web::query::{FromQuery, Keyed, Parameters, Query, Segments};
 
 use crate::definitions::conflict;
 use crate::view;
@@ -31,8 +28,6 @@ const CONSEQUENCES: [&str; 3] = [
     "Numbers of events and of audit records may be used again, and webhooks may be sent again.",
     "Content that has not reached a copy is content_lost. Returning nodes delete the writes that only they have.",
 ];
-
-type Named = Result<Segments<(Name,)>, Problem>;
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
@@ -57,11 +52,11 @@ impl FromQuery for Only {
     operation_id = "regions_preview_promotion",
     params(("name" = String, Path, description = "The region that would serve"), Query<Only>),
     responses((status = 200, description = "The effects", body = Promotion),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn preview(
-    State(app): State<App>,
+    app: App,
     _: Operator,
-    path: Named,
+    path: Keyed<Name>,
     Query(Only(only)): Query<Only>,
 ) -> Result<axum::Json<Promotion>, Problem> {
     let Segments((to,)) = path?;
@@ -94,17 +89,15 @@ impl FromShape for Promote {
     operation_id = "regions_promote",
     params(("name" = String, Path, description = "The region that is to serve")),
     responses((status = 202, description = "Under way; done when the regions are ready", body = Promotion),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 async fn promote(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<Name>,
     body: Json<Promote>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((to,)) = path?;
-    let write = operator.idempotent_write(&idempotency, body.digests);
+    let write = operator.idempotent_write(body.digests);
     let (command, promotion) = plan(&app, to, body.value.region.as_ref()).await?;
     if let Some(loss) = promotion.warnings.first().filter(|_| !body.value.accept_loss) {
         return Err(conflict(format!("{loss} Set accept_loss to go on.")));

@@ -18,7 +18,7 @@ use rand::seq::SliceRandom as _;
 use tower::ServiceExt as _;
 use tracing::debug;
 use web::app::App;
-use web::error::{Code, Outcome, Problem};
+use web::error::{Code, HttpResult, Outcome, Problem};
 use web::front_door::Client;
 
 mod inbox;
@@ -73,12 +73,7 @@ impl Relay {
         response
     }
 
-    async fn send(
-        &self,
-        map: &ClusterMap,
-        tenant: TenantId,
-        mut request: Request,
-    ) -> Result<Response, Problem> {
+    async fn send(&self, map: &ClusterMap, tenant: TenantId, mut request: Request) -> HttpResult {
         let place = self.places.try_take(tenant, 1)?;
         let shard = map.shard_of(tenant);
         let region = map.residence(shard).map_or("", |it| it.serving().as_str());

@@ -1,7 +1,6 @@
 //! The feature that `CONTRIBUTING.md` shows.
 
 use axum::Json;
-use axum::extract::State;
 use protocol::records::{Collection, RecordKey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -33,7 +32,7 @@ impl Collection for Note {
 /// One note
 #[utoipa::path(get, path = "/v1/notes/{id}", tag = "notes", operation_id = "notes_get",
     params(("id" = String, Path)), responses((status = 200, description = "It", body = Note)))]
-async fn get(app: State<App>, caller: Caller<JOBS_READ>, id: Keyed) -> Result<Json<Note>, Problem> {
+async fn get(app: App, caller: Caller<JOBS_READ>, id: Keyed) -> Result<Json<Note>, Problem> {
     let found = app.find::<Note>(caller.tenant, key(id)?).await?;
     found.map(|(note, _)| Json(note)).ok_or_else(Problem::not_found)
 }

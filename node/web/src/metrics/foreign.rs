@@ -1,12 +1,12 @@
 //! Metrics of this node under the names of another program, for its dashboards and alerts.
 
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use prometheus::proto::MetricFamily;
 use prometheus::{TEXT_FORMAT, TextEncoder};
 
 use super::Metrics;
-use crate::error::{Code, Problem};
+use crate::error::{Code, HttpResult};
 
 /// The name that another program has for a metric or a label.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub struct Alias {
 
 impl Metrics {
     /// A page for Prometheus with only these metrics. `labels` are renamed in all of them.
-    pub fn page_as(&self, metrics: &[Alias], labels: &[Alias]) -> Result<Response, Problem> {
+    pub fn page_as(&self, metrics: &[Alias], labels: &[Alias]) -> HttpResult {
         let families = self.registry.gather().into_iter();
         let families = Vec::from_iter(families.filter_map(|one| renamed(one, metrics, labels)));
         let text = TextEncoder::new().encode_to_string(&families).map_err(|_| Code::Internal)?;

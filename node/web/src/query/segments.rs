@@ -69,11 +69,11 @@ parsed_segments!(
 #[derive(Debug, Clone, Copy)]
 pub struct Segments<T>(pub T);
 
-/// A path whose one variable is the key of a record.
-pub type Keyed = Result<Segments<(protocol::records::RecordKey,)>, Problem>;
+/// A path whose one variable is a `T`, by default the key of a record.
+pub type Keyed<T = protocol::records::RecordKey> = Result<Segments<(T,)>, Problem>;
 
 /// The one variable of a path.
-pub fn key<T>(path: Result<Segments<(T,)>, Problem>) -> Result<T, Problem> {
+pub fn key<T>(path: Keyed<T>) -> Result<T, Problem> {
     path.map(|Segments((key,))| key)
 }
 

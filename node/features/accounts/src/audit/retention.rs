@@ -1,23 +1,18 @@
 //! `/v1/audit/retention`: the days for which the audit records of a tenant are kept.
 
 use api::audit::AuditRetention;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::audit::retention::{DAYS_MAX, Retention};
 use protocol::records::{Transaction, Write};
 use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, KEYS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
 use web::portable::{Kind, require};
-use web::query::NoQuery;
 use web::reads;
-use web::records::internal;
 
 const ONE: &str = "/v1/audit/retention";
 
@@ -53,11 +48,7 @@ impl FromShape for Put {
 #[utoipa::path(get, path = ONE, tag = "audit",
     operation_id = "audit_retention",
     responses((status = 200, description = "The setting", body = AuditRetention)))]
-async fn get(
-    State(app): State<App>,
-    caller: Caller<AUDIT_READ>,
-    _: NoQuery,
-) -> Result<axum::Json<AuditRetention>, Problem> {
+async fn get(app: App, caller: Caller<AUDIT_READ>) -> Result<axum::Json<AuditRetention>, Problem> {
     let found = app.find::<Retention>(caller.tenant, Retention::record().key).await?;
     if found.is_none() {
         // An operator may name a tenant that does not exist.
@@ -71,15 +62,9 @@ async fn get(
 #[utoipa::path(put, path = ONE, tag = "audit",
     operation_id = "audit_put_retention",
     responses((status = 200, description = "The setting", body = AuditRetention)))]
-async fn put(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Put>,
-) -> Result<Response, Problem> {
+async fn put(app: App, caller: Caller<KEYS_WRITE>, body: Json<Put>) -> HttpResult {
     app.check_protocol(ProtocolRange::PROTECTION)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let Put(retention) = body.value;
     let decide = || async {
         let writes = vec![Write::put(&retention).map_err(internal)?];

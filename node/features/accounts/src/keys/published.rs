@@ -1,13 +1,11 @@
 //! Keys and usage in the form of the published client of `SentinelDF`.
 
 use api::keys::{KeyUsage, PublishedKey, UNLIMITED};
-use axum::extract::State;
-use axum::response::Response;
 use base::clock;
 use protocol::usage::{Period, Report};
 use web::app::App;
 use web::auth::{Caller, KEYS_READ, USAGE_READ};
-use web::error::Problem;
+use web::error::HttpResult;
 use web::query::{Query, Read};
 use web::reads;
 
@@ -19,10 +17,10 @@ use super::{UsedKey, keys_with_use};
     params(Query<Read<()>>),
     responses((status = 200, description = "All keys", body = Vec<PublishedKey>)))]
 pub(super) async fn list_bare(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let fetched = keys_with_use(&app, caller.tenant, None, 1000, consistency).await?;
     Ok(fetched.render(|keys, _| Vec::from_iter(keys.iter().map(published))))
 }
@@ -42,10 +40,10 @@ fn published(used: &UsedKey) -> PublishedKey {
     params(Query<Read<()>>),
     responses((status = 200, description = "Usage", body = KeyUsage)))]
 pub(super) async fn usage(
-    State(app): State<App>,
+    app: App,
     caller: Caller<USAGE_READ>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let fetched =
         app.fetch_with(reads::usage(caller.tenant, Period::CurrentMonth), consistency).await?;
     Ok(fetched.render(|Report { usage, remaining, .. }, _| KeyUsage {

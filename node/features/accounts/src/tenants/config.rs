@@ -7,9 +7,8 @@ use api::List;
 use api::flags::{Config, ConfigVersion};
 use api::records::{Resource, Versioned};
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::operators::Right;
 use protocol::records::{Collection, RECORD_BYTES_MAX, RecordId, RecordKey, Transaction, Write};
@@ -19,14 +18,12 @@ use serde_json::value::RawValue;
 use web::app::App;
 use web::auth::{ANY, Caller, Operator};
 use web::conditions::{Conditions, tagged};
-use web::error::Problem;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{HttpResult, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, invalid, require};
-use web::query::{Consistency, FromQuery, NoQuery, Page, Parameters, Query, Read, key};
-use web::records::internal;
+use web::query::{Consistency, FromQuery, Page, Parameters, Query, Read, key};
 
 use super::Named;
 use super::settings::{self, Setting, version_key};
@@ -35,7 +32,6 @@ const ONE: &str = "/v1/tenants/{id}/config";
 /// Versions that are kept, with the current one.
 const VERSIONS_MAX: u64 = 20;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new()
         .with(handler!(own), Guards::READ)
@@ -201,14 +197,13 @@ impl FromQuery for Chosen {
 #[utoipa::path(get, path = "/v1/config", tag = "flags",
     operation_id = "flags_config",
     params(Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The configuration", body = Config),
-        (status = 304, description = "It has an entity tag of `If-None-Match`")))]
+    responses((status = 200, description = "The configuration", body = Config)))]
 async fn own(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     current(&app, caller.tenant, consistency, &conditions).await
 }
 
@@ -216,16 +211,14 @@ async fn own(
 #[utoipa::path(get, path = ONE, tag = "tenants",
     operation_id = "tenants_config",
     params(("id" = String, Path, description = "The tenant"), Query<Read<Chosen>>, Conditions),
-    responses((status = 200, description = "The configuration", body = Config),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The configuration", body = Config)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: Named,
     Query(Read { query: Chosen(version), consistency }): Query<Read<Chosen>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = key(path)?;
     let Some(version) = version else {
         return current(&app, tenant, consistency, &conditions).await;
@@ -241,7 +234,7 @@ async fn current(
     tenant: TenantId,
     consistency: Consistency,
     conditions: &Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let empty = || RawValue::from_string("{}".to_owned()).map_err(internal);
     let Setting { value, version, served } =
         settings::read(app, tenant, Current::id(), consistency, empty).await?;
@@ -253,18 +246,15 @@ async fn current(
 #[utoipa::path(put, path = ONE, tag = "tenants",
     operation_id = "tenants_put_config",
     params(("id" = String, Path, description = "The tenant"), Conditions),
-    responses((status = 200, description = "The new version", body = Config),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The new version", body = Config)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Put>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     commit(&app, key(path)?, &Source::Sent(body.value.values), &conditions, &write).await
 }
 
@@ -272,14 +262,13 @@ async fn put(
 #[utoipa::path(get, path = "/v1/tenants/{id}/config/versions", tag = "tenants",
     operation_id = "tenants_config_versions",
     params(("id" = String, Path, description = "The tenant"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<ConfigVersion>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<ConfigVersion>)))]
 async fn versions(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: Named,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.list_records::<Entry>(key(path)?, None, page).await
 }
 
@@ -287,18 +276,15 @@ async fn versions(
 #[utoipa::path(post, path = "/v1/tenants/{id}/config/restore", tag = "tenants",
     operation_id = "tenants_restore_config",
     params(("id" = String, Path, description = "The tenant"), Conditions),
-    responses((status = 200, description = "The new version", body = Config),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The new version", body = Config)))]
 async fn restore(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Restore>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     commit(&app, key(path)?, &Source::Restored(body.value.version), &conditions, &write).await
 }
 
@@ -315,7 +301,7 @@ async fn commit(
     source: &Source,
     conditions: &Conditions,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::PEOPLE)?;
     app.check_disk(1)?;
     let decide = || async {

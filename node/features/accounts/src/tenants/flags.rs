@@ -6,9 +6,8 @@ use api::List;
 use api::flags::{FlagValues, FlagVersion};
 use api::records::{DeletedRecord, Resource, Versioned};
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::features::{Feature, Flag, Flags};
 use protocol::operators::Right;
@@ -18,16 +17,14 @@ use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, Operator};
 use web::conditions::{Conditions, tagged};
-use web::error::Problem;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{HttpResult, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
 use web::query::{
-    Consistency, FromQuery, FromSegment, NoQuery, Page, Parameters, Query, Read, Segments, key,
+    Consistency, FromQuery, FromSegment, Page, Parameters, Query, Read, Segments, key,
 };
-use web::records::internal;
 
 use super::Named;
 use super::settings::{self, Setting, version_key};
@@ -43,7 +40,6 @@ const CHANGES_MAX: u64 = 1_000;
 /// The tenant and the flag in the request path.
 type NamedFlag = Result<Segments<(TenantId, FlagName)>, Problem>;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new()
         .with(handler!(evaluate), Guards::READ)
@@ -166,10 +162,10 @@ impl FromQuery for Subject {
     params(Query<Read<Subject>>),
     responses((status = 200, description = "Every flag of the tenant", body = FlagValues)))]
 async fn evaluate(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     Query(Read { query: Subject(subject), consistency }): Query<Read<Subject>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let user = caller.user().map(|user| user.id.name.as_str());
     let subject = subject.as_deref().or(user).unwrap_or_default();
     let Setting { value, served, .. } = read(&app, caller.tenant, consistency).await?;
@@ -187,14 +183,13 @@ async fn evaluate(
 #[utoipa::path(get, path = "/v1/tenants/{id}/features", tag = "tenants",
     operation_id = "tenants_flags",
     params(("id" = String, Path, description = "The tenant"), Query<Read<()>>),
-    responses((status = 200, description = "All of them", body = List<api::flags::Flag>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "All of them", body = List<api::flags::Flag>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Setting { value, version, served } = read(&app, key(path)?, consistency).await?;
     let rows = value.flags.iter().map(|(name, &flag)| shown(name, flag, version)).collect();
     Ok((Extension(served), axum::Json(List::new(rows, None))).into_response())
@@ -205,16 +200,14 @@ async fn list(
     operation_id = "tenants_flag",
     params(("id" = String, Path, description = "The tenant"),
         ("flag" = String, Path, description = "The flag"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The flag", body = api::flags::Flag),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The flag", body = api::flags::Flag)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: NamedFlag,
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((tenant, FlagName(name))) = path?;
     let Setting { value, version, served } = read(&app, tenant, consistency).await?;
     let flag = *value.flags.get(name.as_str()).ok_or_else(Problem::not_found)?;
@@ -228,18 +221,15 @@ async fn get(
     params(("id" = String, Path, description = "The tenant"),
         ("flag" = String, Path, description = "The flag: at most 64 letters, digits, `_`, `-` and `.`"),
         Conditions),
-    responses((status = 200, description = "The flag as it is now", body = api::flags::Flag),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The flag as it is now", body = api::flags::Flag)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: NamedFlag,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Put>,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = operator.idempotent_write(body.digests);
     let Segments((tenant, FlagName(name))) = path?;
     let Put(flag) = body.value;
     app.check_disk(1)?;
@@ -252,17 +242,14 @@ async fn put(
     operation_id = "tenants_delete_flag",
     params(("id" = String, Path, description = "The tenant"),
         ("flag" = String, Path, description = "The flag"), Conditions),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
 async fn delete(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: NamedFlag,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = operator.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = operator.idempotent_write(BodyDigests::of_nothing());
     let Segments((tenant, FlagName(name))) = path?;
     let (written, _) = commit(&app, tenant, &name, None, &conditions, &write).await?;
     Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))
@@ -273,14 +260,13 @@ async fn delete(
     operation_id = "tenants_flag_versions",
     params(("id" = String, Path, description = "The tenant"),
         ("flag" = String, Path, description = "The flag"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<FlagVersion>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<FlagVersion>)))]
 async fn versions(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     path: NamedFlag,
     Query(page): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((tenant, FlagName(name))) = path?;
     app.list_records::<Entry>(tenant, Some(by_name(name)), page).await
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::{List, usage};
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use protocol::tenants::{
     Figures, Filter, ListPage, ListQuery, ListedTenant, Position, Sort, Status,
 };
@@ -14,7 +13,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, TenantId};
 use web::app::App;
 use web::auth::Operator;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read};
 use web::reads::{self, Fetched};
 use web::served::Served;
@@ -89,10 +88,10 @@ fn included(text: &str) -> Result<Include, &'static str> {
         description = "A page. A filter that holds for few of many tenants may fill it in part, or \
             not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     _: Operator,
     Query(Read { query: wanted, consistency }): Query<Read<TenantsQuery>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let TenantsQuery { page, filter, sort, include } = wanted;
     let cursors = app.cursors()?;
     let after = page.after(&cursors, SCOPE, LIST)?;

@@ -6,11 +6,10 @@ use protocol::records::{Check, RecordId, RecordKey};
 use serde::de::DeserializeOwned;
 use web::app::App;
 use web::conditions::Conditions;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::portable::{is_line, require};
 use web::query::Consistency;
 use web::reads;
-use web::records::internal;
 use web::served::Served;
 
 /// The value of such a record, with its version; 0 before the first write.

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use actors::models::FetchError;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use blobs::{BlobError, ORPHAN_AGE};
 use bytes::BytesMut;
 use protocol::hash::Sha256;
@@ -21,8 +20,7 @@ use web::app::App;
 use web::auth::Operator;
 use web::body::{BodyStream, PACE_BYTES_MIN, PACE_WINDOW};
 use web::context::Context;
-use web::error::{Code, Problem, unstored};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, unstored};
 use web::json::BodyDigests;
 use web::openapi::{Binary, ProblemResponse};
 use web::query::{FromQuery, Parameters, Query, Segments};
@@ -59,24 +57,23 @@ impl FromQuery for Announced {
     request_body(content = inline(Binary), content_type = MEDIA_TYPE),
     responses((status = 201, description = "The version; it serves when an alias names it",
             body = api::models::Version),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse),
+        (status = 409, response = ProblemResponse),
         (status = 413, response = ProblemResponse), (status = 415, response = ProblemResponse),
         (status = 422, response = ProblemResponse)))]
 pub(super) async fn upload(
-    State(app): State<App>,
+    app: App,
     operator: Operator,
     path: Named,
     Query(Announced { sha256 }): Query<Announced>,
-    idempotency: Idempotency,
     request: Request,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let (head, body) = request.into_parts();
     check_media(&head.headers)?;
     let body = BodyStream::begin(&head.headers, body, ARTEFACT_BYTES_MAX as usize)?;
     let Segments((name,)) = path.map_err(Problem::closing)?;
     // Checked before the body is read, which may take minutes.
     let model = known(&app, &name).await.map_err(Problem::closing)?;
-    if idempotency.key().is_none() {
+    if operator.idempotency_key.get().is_none() {
         check_room(model.versions.len(), model.version_of(sha256)).map_err(Problem::closing)?;
     }
     let Ok(_turn) = UPLOADS.try_acquire() else {
@@ -94,8 +91,7 @@ pub(super) async fn upload(
         // Set once: a second reader would read the same bytes.
         let _ = context.body.set(Digest(sha256));
     }
-    let write = operator
-        .idempotent_write(&idempotency, BodyDigests { parsed: Some(sha256), sha256, bytes });
+    let write = operator.idempotent_write(BodyDigests { parsed: Some(sha256), sha256, bytes });
     let version = proven(&app, artefact).await?;
     let command = Command::AddVersion { name, version: Box::new(version) };
     let (written, model) = change(&app, command, &write, StatusCode::CREATED).await?;

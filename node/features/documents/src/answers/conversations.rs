@@ -7,9 +7,7 @@ use api::List;
 use api::records::DeletedRecord;
 use api::search::{Citation, ConversationTurn};
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
@@ -19,16 +17,13 @@ use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::grants::{Viewpoint, user_entry, user_key};
-use web::idempotency::Idempotency;
 use web::json::BodyDigests;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{contended, replacing};
-use web::query::{NoQuery, Segments};
+use web::query::{Keyed, Segments};
 use web::quoted::Quoted;
-use web::records::internal;
 use web::sweep::{Sweep, deletion_of};
 
 use super::{feedback, outage};
@@ -45,9 +40,6 @@ const ATTEMPTS_MAX: usize = 10;
 /// Time for which a turn is tried again while its shard cannot take it. A failover takes less.
 const OUTAGE_MAX: Duration = Duration::from_secs(20);
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
-
-/// The name of the conversation in the request path.
-type Named = Result<Segments<(RecordKey,)>, Problem>;
 
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(get), Guards::READ).with(handler!(delete), Guards::WRITE)
@@ -242,13 +234,11 @@ async fn swept(sweep: &Sweep, conversation: Conversation) -> Result<Vec<Write>, 
 /// The last ten turns of a conversation
 #[utoipa::path(get, path = ONE, tag = "conversations", operation_id = "conversations_get",
     params(("name" = String, Path, description = "Its `conversation_id`")),
-    responses((status = 200, description = "The oldest first", body = List<ConversationTurn>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The oldest first", body = List<ConversationTurn>)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    path: Named,
-    _: NoQuery,
+    path: Keyed,
 ) -> Result<Json<List<ConversationTurn>>, Problem> {
     let Segments((name,)) = path?;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -259,16 +249,9 @@ async fn get(
 /// Delete a conversation
 #[utoipa::path(delete, path = ONE, tag = "conversations", operation_id = "conversations_delete",
     params(("name" = String, Path, description = "Its `conversation_id`")),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
+async fn delete(app: App, caller: Caller<DOCUMENTS_WRITE>, path: Keyed) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((name,)) = path?;
     let written = Thread::delete(&app, &caller, &name, &write).await?;
     Ok(written.respond(StatusCode::OK, &DeletedRecord { id: name.to_string(), deleted: true }))

@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use api::List;
 use api::feedback::Rating;
 use api::records::{DeletedRecord, Resource, Versioned};
-use axum::extract::State;
-use axum::response::Response;
 use protocol::features::Feature;
 use protocol::id::AnswerId;
 use protocol::people::UserId;
@@ -19,15 +17,13 @@ use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::Conditions;
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::grants::{Viewpoint, user_entry};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, is_short, is_within, require};
-use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments, key};
-use web::records::internal;
+use web::query::{FromQuery, Keyed, Page, Parameters, Query, Read, key};
 use web::sweep::Sweep;
 use web::{boxed, reads};
 
@@ -37,9 +33,6 @@ pub const RATINGS: [(&str, Rating); 2] = [("up", Rating::Up), ("down", Rating::D
 const COMMENT_CHARS_MAX: usize = 2_000;
 /// The time from an answer until its id and its feedback expire.
 const KEPT_MS: u64 = 90 * 24 * 3_600_000;
-
-/// The id of the answer in the request path.
-type Named = Result<Segments<(AnswerId,)>, Problem>;
 
 pub(super) fn operations() -> Operations {
     Operations::new()
@@ -251,17 +244,14 @@ impl FromQuery for Listing {
 /// Rate an answer, or replace its rating
 #[utoipa::path(post, path = ONE, tag = "feedback", operation_id = "feedback_create",
     params(("id" = String, Path, description = "The `id` of the answer")),
-    responses((status = 200, description = "The feedback as it is now", body = api::feedback::Feedback),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The feedback as it is now", body = api::feedback::Feedback)))]
 async fn create(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
+    path: Keyed<AnswerId>,
     body: Json<Request>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Request { rating, comment } = body.value;
     let id = key(path)?;
     let expires_at = expiry(&app, caller.tenant, id)?;
@@ -277,10 +267,10 @@ async fn create(
     params(Query<Read<Listing>>),
     responses((status = 200, description = "A page", body = List<api::feedback::Feedback>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(Read { query: Listing { rating, page }, consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let page = Read { query: page, consistency };
     let viewpoint = caller.viewpoint(&app).await?;
     let own = viewpoint.limited_to().map(|user| by_user(user, rating));
@@ -290,16 +280,9 @@ async fn list(
 /// Delete the feedback on an answer
 #[utoipa::path(delete, path = ONE, tag = "feedback", operation_id = "feedback_delete",
     params(("id" = String, Path, description = "The `id` of the answer")),
-    responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+    responses((status = 200, description = "It is deleted", body = DeletedRecord)))]
+async fn delete(app: App, caller: Caller<DOCUMENTS_WRITE>, path: Keyed<AnswerId>) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let answer = key(path)?;
     check_reach(&app, &caller.viewpoint(&app).await?, answer).await?;
     let id = RecordId::of::<Feedback>(RecordKey::of_id(answer));

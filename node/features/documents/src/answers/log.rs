@@ -14,11 +14,10 @@ use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::portable::{Kind, is_short, is_within, require};
 use web::query::Consistency;
 use web::quoted::Quoted;
-use web::records::internal;
 use web::sweep::Sweep;
 use web::{boxed, reads};
 

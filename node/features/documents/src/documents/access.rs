@@ -2,23 +2,20 @@
 
 use api::documents::DocumentAccess;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::documents::{Access, Action, Change, DocumentRole, GRANTS_MAX, UserGrant};
 use protocol::id::DocumentId;
 use protocol::versions::ProtocolRange;
 use web::app::{App, denied};
 use web::auth::{DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::{Conditions, tagged};
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::grants::Viewpoint;
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, NoQuery, key};
-use web::records::internal;
+use web::query::{Consistency, key};
 
 use super::Named;
 use super::granted::Granted;
@@ -85,16 +82,13 @@ fn asked_grant(object: &mut Object<'_, '_>) -> Option<AskedGrant> {
 /// Whether a document is restricted, and its grants
 #[utoipa::path(get, path = ACCESS, tag = "documents", operation_id = "documents_access",
     params(("id" = String, Path, description = "The document"), Conditions),
-    responses((status = 200, description = "The access", body = DocumentAccess),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The access", body = DocumentAccess)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
@@ -110,19 +104,17 @@ async fn get(
 #[utoipa::path(put, path = ACCESS, tag = "documents", operation_id = "documents_put_access",
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "The access; it holds on every node", body = DocumentAccess),
-        (status = 403, response = ProblemResponse), (status = 404, response = ProblemResponse)))]
+        (status = 403, response = ProblemResponse)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<PutAccess>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let id = key(path)?;
     let tenant = caller.tenant;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let PutAccess { is_restricted, grants: asked } = body.value;
     let users: Vec<String> = asked.iter().map(|grant| grant.user.clone()).collect();
     // The viewpoint comes first, because it brings the protocol version of this node up to date.

@@ -3,18 +3,14 @@
 use std::collections::BTreeSet;
 
 use api::documents::BatchResults;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use protocol::documents::{BATCH_DOCUMENTS_MAX, Change, NewDocument, Origin};
 use protocol::features::Feature;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
 use super::fields::{check_unconditional, labelled, remark, text};
 use super::store::change_documents;
@@ -51,14 +47,12 @@ impl FromShape for Batch {
 #[utoipa::path(post, path = "/v1/documents/batch", tag = "documents", operation_id = "documents_batch",
     responses((status = 200, description = "The documents, in the order of the request", body = BatchResults)))]
 async fn batch(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
     headers: HeaderMap,
-    idempotency: Idempotency,
     body: Json<Batch>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Batch(documents) = body.value;
     check_unconditional(&headers, &documents)?;
     caller.check_size(documents.len(), body.digests.bytes)?;

@@ -2,8 +2,7 @@
 
 use axum::Extension;
 use axum::body::Bytes;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use base::shares::compute;
 use fetch::parsers;
 use formats::export::{self, Export, Exported, Redline};
@@ -15,12 +14,11 @@ use protocol::admission::Demand;
 use protocol::documents::{Document, File};
 use web::app::App;
 use web::auth::DOCUMENTS_READ;
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::memory::{self, READ_WAIT};
 use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Parameters, Query};
-use web::records::internal;
 
 use super::granted::Granted;
 use super::history::DIFFS;
@@ -78,13 +76,13 @@ pub(super) fn operations() -> Operations {
             headers(("Content-Disposition" = String, description = "The name of the file"),
                 ("Skep-Formatting" = String, description = "Of `docx`: `kept`, `partial` or `plain`"),
                 ("Skep-Note" = String, description = "How the file differs from an exact redline, if it does"))),
-        (status = 404, response = ProblemResponse), (status = 422, response = ProblemResponse)))]
+        (status = 422, response = ProblemResponse)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(wanted): Query<ExportQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = caller.tenant;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =

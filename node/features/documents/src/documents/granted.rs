@@ -76,7 +76,9 @@ async fn user_without_scope<const S: u8>(
     }
     let caller = match Caller::<ANY>::from_request_parts(parts, app).await {
         Ok(caller) => caller,
-        Err(problem) if problem.code().meaning().retryable => return Err(problem),
+        Err(it) if it.code().meaning().retryable || it.code() == Code::Validation => {
+            return Err(it);
+        }
         Err(_) => return Err(refusal.clone()),
     };
     let may_use_grants = match &caller.principal {

@@ -6,8 +6,7 @@ use actors::documents::edit;
 use api::List;
 use api::documents::{DocumentDiff, DocumentVersion, ReplacedFields, StoredDocument};
 use axum::Extension;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use base::shares::{Permit, Pool, compute};
 use protocol::documents::{
     Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
@@ -18,14 +17,11 @@ use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::memory::{self, READ_WAIT};
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, NoQuery, Order, Page, Parameters, Query, Read, Segments};
-use web::records::internal;
+use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read, Segments};
 
 use super::granted::Granted;
 use super::redline::CHANGES_MAX;
@@ -96,14 +92,13 @@ pub async fn text_at(
 /// The kept versions of a document
 #[utoipa::path(get, path = "/v1/documents/{id}/versions", tag = "documents", operation_id = "documents_versions",
     params(("id" = String, Path, description = "The document"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<DocumentVersion>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<DocumentVersion>)))]
 async fn versions(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(read): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     version_page(&app, &caller, path, read).await
 }
 
@@ -114,7 +109,7 @@ pub async fn version_page(
     caller: &Caller<DOCUMENTS_READ>,
     path: Named,
     Read { query: page, consistency }: Read<Page>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let cursors = app.cursors()?;
     let scope = caller.tenant.to_string();
     let list = format!("versions {:?}", path.as_ref().ok().map(|path| path.0.0));
@@ -169,14 +164,13 @@ impl FromQuery for Compared {
 /// The redline that turns one version of a document into another
 #[utoipa::path(get, path = "/v1/documents/{id}/diff", tag = "documents", operation_id = "documents_diff",
     params(("id" = String, Path, description = "The document"), Query<Compared>),
-    responses((status = 200, description = "At most 1,000 changes", body = DocumentDiff),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "At most 1,000 changes", body = DocumentDiff)))]
 async fn diff(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(Compared { from, to, unit }): Query<Compared>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =
@@ -209,17 +203,14 @@ impl FromShape for Restore {
 /// Make the text of an earlier version the next version
 #[utoipa::path(post, path = "/v1/documents/{id}/restore", tag = "documents", operation_id = "documents_restore",
     params(("id" = String, Path, description = "The document"), Conditions),
-    responses((status = 200, description = "The new version", body = StoredDocument),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The new version", body = StoredDocument)))]
 async fn restore(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: Json<Restore>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let tenant = caller.tenant;
     let id = path?.0.0;
     let version = body.value.0;
@@ -228,7 +219,7 @@ async fn restore(
         Ok((document, _)) => text_at(&app, tenant, &document, version).await,
         Err(problem) => Err(problem),
     };
-    let request = Request::update(&app, &caller, &idempotency, body.digests);
+    let request = Request::update(&app, &caller, body.digests);
     let TextAt { text, memory: _memory, .. } = match earlier {
         Ok(earlier) => earlier,
         Err(problem) => return request.commit(Err(problem)).await,

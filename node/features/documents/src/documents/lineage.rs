@@ -2,8 +2,7 @@
 
 use api::files::Unread;
 use api::pipelines::{DocumentLineage, LineageStep};
-use axum::extract::State;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use protocol::TenantId;
 use protocol::documents::search::{Generations, Vectors};
@@ -11,11 +10,10 @@ use protocol::documents::{Document, Lineage, Stage, Trail};
 use protocol::records::RecordKey;
 use web::app::App;
 use web::auth::DOCUMENTS_READ;
-use web::error::Problem;
-use web::openapi::ProblemResponse;
+use web::error::{HttpResult, Problem};
 use web::operations::{Guards, Operations, handler};
 use web::portable::Kind;
-use web::query::{Consistency, NoQuery, key};
+use web::query::{Consistency, key};
 
 use super::{Granted, Named, stored_document};
 
@@ -34,14 +32,8 @@ pub(super) fn portable() -> Kind {
 /// The source of a document, and the steps that have made its text
 #[utoipa::path(get, path = "/v1/documents/{id}/lineage", tag = "documents", operation_id = "documents_lineage",
     params(("id" = String, Path, description = "The document")),
-    responses((status = 200, description = "The lineage", body = DocumentLineage),
-        (status = 404, response = ProblemResponse)))]
-async fn lineage(
-    State(app): State<App>,
-    Granted(caller): Granted<DOCUMENTS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The lineage", body = DocumentLineage)))]
+async fn lineage(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named) -> HttpResult {
     let id = key(path)?;
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, served) =

@@ -4,8 +4,7 @@ use actors::indexes::unless_lost;
 use api::List;
 use api::documents::StoredDocument;
 use axum::Extension;
-use axum::extract::State;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -14,7 +13,7 @@ use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::grants::Viewpoint;
 use web::json::WithStored;
 use web::memory::{self, PAGE_BYTES_MAX};
@@ -61,10 +60,10 @@ fn folded(title: &str) -> String {
     responses((status = 200, body = List<StoredDocument>,
         description = "A page. A rare `title` may fill it in part, or not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(Read { query: listing, consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let cursors = app.cursors()?;
     let scope = caller.tenant.to_string();
     let after = listing.page.after(&cursors, &scope, ALL)?.and_then(|bytes| bytes.try_into().ok());

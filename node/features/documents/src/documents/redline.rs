@@ -1,9 +1,7 @@
 //! `POST /v1/documents/redline`: replacements in up to 100 documents, in one log entry.
 
 use api::documents::RedlineResults;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::documents::{
     Base, Change, Choice, Comparison, OnRefusal, Place, Redline, Remark, Rules, TEXT_CHARS_MAX,
     Target, Unit,
@@ -11,11 +9,9 @@ use protocol::documents::{
 use protocol::features::Feature;
 use protocol::keys::Scope;
 use web::app::App;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::NoQuery;
 
 use super::NUMBER_MAX;
 use super::fields::remark;
@@ -159,13 +155,7 @@ pub fn placed(changes: Vec<Asked>, pointer: &str) -> Result<Vec<(Place, String)>
 #[utoipa::path(post, path = "/v1/documents/redline", tag = "documents", operation_id = "documents_redline",
     request_body = Body,
     responses((status = 200, description = "Each document got all its changes or none", body = RedlineResults)))]
-async fn redline(
-    State(app): State<App>,
-    redliner: Redliner,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Result<Json<Body>, Problem>,
-) -> Result<Response, Problem> {
+async fn redline(app: App, redliner: Redliner, body: Result<Json<Body>, Problem>) -> HttpResult {
     let body = redliner.or_missing_scope(body)?;
     let Redliner(caller) = redliner;
     let scopes = caller.scopes();
@@ -176,7 +166,7 @@ async fn redline(
     {
         return Err(Problem::scope_missing(Scope::DocumentsRead.name()));
     }
-    let mut write = caller.idempotent_write(&idempotency, body.digests);
+    let mut write = caller.idempotent_write(body.digests);
     if body.value.is_dry_run && caller.user().is_some() {
         // A stored response would quote the document also after the user has lost its grant.
         write.key = None;

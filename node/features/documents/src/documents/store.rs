@@ -16,13 +16,12 @@ use web::app::{App, CommittedWrite, ProposedChange};
 use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::boxed;
 use web::conditions::Conditions;
-use web::error::{Code, Outcome, Problem};
+use web::error::{Code, Outcome, Problem, internal};
 use web::grants::Viewpoint;
 use web::idempotency::IdempotentWrite;
 use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
 use web::quoted::Quoted;
 use web::reads::{self, Fetched};
-use web::records::internal;
 use web::replies::first_response_gone;
 use web::served::Served;
 

@@ -3,7 +3,6 @@
 use actors::documents::Changed;
 use api::documents::StoredDocument;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use jobs::uploads::Account;
 use protocol::documents::{Change, Update};
@@ -11,10 +10,9 @@ use web::admission::storing;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::conditions::tagged;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::BodyDigests;
-use web::records::internal;
 use web::replies::{IdempotentRequest, Step};
 
 use super::fields::new_id;
@@ -24,7 +22,6 @@ use super::store::{change_documents, first_result};
 pub(super) struct Request<'a> {
     pub(super) app: &'a App,
     pub(super) caller: &'a Caller<DOCUMENTS_WRITE>,
-    pub(super) idempotency: &'a Idempotency,
     pub(super) body: BodyDigests,
     /// The status of a success, unless a new document turns out to exist.
     pub(super) status: StatusCode,
@@ -35,32 +32,27 @@ impl<'a> Request<'a> {
     pub(super) fn update(
         app: &'a App,
         caller: &'a Caller<DOCUMENTS_WRITE>,
-        idempotency: &'a Idempotency,
         body: BodyDigests,
     ) -> Self {
-        Self { app, caller, idempotency, body, status: StatusCode::OK }
+        Self { app, caller, body, status: StatusCode::OK }
     }
 
     /// Commits a change, or fails with the problem that has prevented it.
     pub(super) async fn commit(
         &self,
         change: Result<(Change, Option<Account>), Problem>,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let (written, changed) = self.propose(change).await?;
         let body = serde_json::to_vec(&changed.documents.first()).map_err(internal)?;
         self.respond(written, &changed, body)
     }
 
     /// Like [`Self::commit`], for a change that reads a file. The response is kept, so a repeated request reads nothing.
-    pub(super) async fn commit_file<F>(
-        &self,
-        read: impl FnOnce(Grant) -> F,
-    ) -> Result<Response, Problem>
+    pub(super) async fn commit_file<F>(&self, read: impl FnOnce(Grant) -> F) -> HttpResult
     where
         F: Future<Output = Result<(Change, Option<Account>), Problem>>,
     {
-        let once = IdempotentRequest::new(self.app, self.caller, self.idempotency, self.body)
-            .demand(storing(1));
+        let once = IdempotentRequest::new(self.app, self.caller, self.body).demand(storing(1));
         let mut slot = match once.admit().await? {
             Step::Compute(slot) => slot,
             Step::Repeat(first, body) => {
@@ -82,7 +74,7 @@ impl<'a> Request<'a> {
         &self,
         change: Result<(Change, Option<Account>), Problem>,
     ) -> Result<(CommittedWrite, Changed), Problem> {
-        let write = self.caller.idempotent_write(self.idempotency, self.body);
+        let write = self.caller.idempotent_write(self.body);
         let (change, account) = match change {
             Ok(found) => found,
             Err(problem) => (replay_only(problem, &write)?, None),
@@ -97,12 +89,7 @@ impl<'a> Request<'a> {
         Ok((written, changed))
     }
 
-    fn respond(
-        &self,
-        written: CommittedWrite,
-        changed: &Changed,
-        body: Vec<u8>,
-    ) -> Result<Response, Problem> {
+    fn respond(&self, written: CommittedWrite, changed: &Changed, body: Vec<u8>) -> HttpResult {
         let StoredDocument { version, .. } =
             changed.documents.first().ok_or_else(|| internal(()))?;
         let status = if changed.has_created_nothing() { StatusCode::OK } else { self.status };

@@ -3,25 +3,20 @@
 use actors::indexes::SearchResponse;
 use api::List;
 use api::search::IndexStatus;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::Name;
 use protocol::documents::search::{self as owner, DEFAULT_ENCODER, Encoder, Generations};
 use protocol::features::Feature;
 use protocol::tenants::Tenant;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
-use web::boxed;
-use web::error::{Code, Outcome, Problem};
+use web::error::{Code, HttpResult, Outcome, Problem, internal};
 use web::grants::Viewpoint;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::idempotency::IdempotentWrite;
 use web::json::{Empty, FromShape, Json, Object, request_schemas};
-use web::model_choice;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::NoQuery;
-use web::records::internal;
+use web::{boxed, model_choice};
 
 pub(super) fn operations() -> Operations {
     Operations::new()
@@ -43,9 +38,8 @@ pub async fn status(app: &App, viewpoint: &Viewpoint) -> Result<Vec<IndexStatus>
 #[utoipa::path(get, path = "/v1/indexes", tag = "indexes", operation_id = "indexes_list",
     responses((status = 200, description = "All indexes", body = List<IndexStatus>)))]
 async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
-    _: NoQuery,
 ) -> Result<axum::Json<List<IndexStatus>>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
     Ok(axum::Json(List::new(status(&app, &viewpoint).await?, None)))
@@ -68,15 +62,9 @@ impl FromShape for Rebuild {
 /// Build a new vector index beside the active one, and switch if its recall is good
 #[utoipa::path(post, path = "/v1/indexes/rebuild", tag = "indexes", operation_id = "indexes_rebuild",
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
-async fn rebuild(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Rebuild>,
-) -> Result<Response, Problem> {
+async fn rebuild(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Rebuild>) -> HttpResult {
     let chosen = encoder(&app, caller.key().map(|key| &key.tenant), body.value.0).await?;
-    start(&app, &caller, Some(chosen), &caller.idempotent_write(&idempotency, body.digests)).await
+    start(&app, &caller, Some(chosen), &caller.idempotent_write(body.digests)).await
 }
 
 /// The encoder of a name, or the default one, if the tenant may use it.
@@ -106,14 +94,8 @@ pub async fn encoder(
 /// Go back to the previous vector index, after it has caught up
 #[utoipa::path(post, path = "/v1/indexes/rollback", tag = "indexes", operation_id = "indexes_rollback",
     responses((status = 202, description = "All indexes", body = List<IndexStatus>)))]
-async fn rollback(
-    State(app): State<App>,
-    caller: Caller<DOCUMENTS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Empty>,
-) -> Result<Response, Problem> {
-    start(&app, &caller, None, &caller.idempotent_write(&idempotency, body.digests)).await
+async fn rollback(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Empty>) -> HttpResult {
+    start(&app, &caller, None, &caller.idempotent_write(body.digests)).await
 }
 
 /// Starts a generation with an encoder, or with that of the previous generation.
@@ -122,7 +104,7 @@ async fn start(
     caller: &Caller<DOCUMENTS_WRITE>,
     chosen: Option<(String, Encoder)>,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let viewpoint = caller.viewpoint(app).await?;
     let decide = || async {
         let (now, read) =

@@ -6,8 +6,7 @@ use std::ops::Range;
 use actors::indexes::SearchResponse;
 use api::List;
 use api::search::Occurrence;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use axum::{Extension, Json};
 use base::shares::CpuTime;
 use protocol::codec;
@@ -21,13 +20,11 @@ use search::query::Syntax;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::Problem;
+use web::error::{HttpResult, Problem, internal};
 use web::grants::Viewpoint;
 use web::memory::PAGE_BYTES_MAX;
-use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
-use web::records::internal;
 use web::served::Served;
 
 use super::{INLINE_BYTES_MAX, in_text, metering};
@@ -121,24 +118,23 @@ impl FromQuery for Paged {
     params(Query<Paged>),
     responses((status = 200, description = "A page of occurrences", body = List<Occurrence>)))]
 async fn in_all(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_READ>,
     Query(query): Query<Paged>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     respond(&app, &caller, Ok(None), query).await
 }
 
 /// Find words in one document
 #[utoipa::path(get, path = "/v1/documents/{id}/search", tag = "documents", operation_id = "documents_search_one",
     params(("id" = String, Path, description = "The document"), Query<Paged>),
-    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page of occurrences", body = List<Occurrence>)))]
 async fn in_one(
-    State(app): State<App>,
+    app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
     Query(query): Query<Paged>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     respond(&app, &caller, path.map(|path| Some(path.0.0)), query).await
 }
 
@@ -147,7 +143,7 @@ async fn respond(
     caller: &Caller<DOCUMENTS_READ>,
     within: Result<Option<DocumentId>, Problem>,
     Paged(find, page): Paged,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let viewpoint = &caller.viewpoint(app).await?;
     let cursors = app.cursors()?;
     let scope = viewpoint.tenant.to_string();

@@ -3,15 +3,13 @@
 use std::io;
 
 use actors::task_lines;
-use axum::extract::State;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use blobs::BlobError;
 use protocol::JobId;
 use protocol::jobs::Task;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::{Problem, unstored};
-use web::openapi::ProblemResponse;
+use web::error::{HttpResult, Problem, unstored};
 use web::query::{Query, Read, Segments};
 use web::reads::{self, Fetched};
 
@@ -24,14 +22,13 @@ use crate::copies;
     params(("id" = String, Path, description = "The job"),
         ("doc_id" = String, Path, description = "The id that the document was submitted with"),
         Query<Read<()>>),
-    responses((status = 200, description = "The document", body = api::jobs::JobDocument),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The document", body = api::jobs::JobDocument)))]
 pub(super) async fn document(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Result<Segments<(JobId, String)>, Problem>,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((job, id)) = path?;
     copies::check_read(&app, &caller, job).await?;
     let Fetched { value: job, group, served } =

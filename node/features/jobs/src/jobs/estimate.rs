@@ -3,15 +3,12 @@
 
 use actors::jobs::WorkerLoad;
 use api::pipelines::JobEstimate;
-use axum::extract::State;
-use axum::response::Response;
 use protocol::jobs::{Event, Job, JobType, Status};
 use protocol::{TenantId, Time};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::Problem;
-use web::openapi::ProblemResponse;
-use web::query::{NoQuery, key};
+use web::error::{HttpResult, Problem};
+use web::query::key;
 use web::{boxed, reads};
 
 use super::Named;
@@ -85,14 +82,8 @@ fn of_workers(app: &App, job: &Job) -> Option<f64> {
 #[utoipa::path(get, path = "/v1/jobs/{id}/estimate", tag = "jobs",
     operation_id = "jobs_estimate",
     params(("id" = String, Path, description = "The job")),
-    responses((status = 200, description = "The estimate", body = JobEstimate),
-        (status = 404, response = ProblemResponse)))]
-pub(super) async fn get(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The estimate", body = JobEstimate)))]
+pub(super) async fn get(app: App, caller: Caller<JOBS_READ>, path: Named) -> HttpResult {
     let fetched = app.fetch(reads::job(caller.tenant, key(path)?)).await?;
     let estimate = Estimate::of(&app, caller.tenant, &fetched.value).await?;
     Ok(fetched.render(|_, _| JobEstimate {

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use protocol::jobs::{Event, EventPage, Kind};
 use protocol::{GroupId, JobId, TenantId};
@@ -14,13 +13,11 @@ use tokio::time::Instant;
 use tracing::debug;
 use web::app::App;
 use web::auth::{self, Caller, JOBS_READ, RequestHead};
-use web::boxed;
-use web::error::Problem;
+use web::error::{HttpResult, Problem};
 use web::event_stream::{self, EventSource};
-use web::openapi::ProblemResponse;
-use web::query::{NoQuery, Segments};
-use web::reads;
+use web::query::Segments;
 use web::served::Served;
+use web::{boxed, reads};
 
 use super::Named;
 
@@ -35,16 +32,14 @@ const OWNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
     responses((status = 200, content_type = "text/event-stream", body = api::jobs::Event,
         description = "Events `status`, `progress` and, the last, `done`, numbered from 1 without a \
             gap and alike on every node: the job as it then stood"),
-        (status = 204, description = "`Last-Event-ID` is the last event: there is nothing to wait for"),
-        (status = 404, response = ProblemResponse)))]
+        (status = 204, description = "`Last-Event-ID` is the last event: there is nothing to wait for")))]
 #[boxed]
 pub async fn events(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
-    _: NoQuery,
     head: RequestHead,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let sent = event_stream::last_event(&head.headers)?;
     let Segments((id,)) = path?;
     let (followed, group, served) = follow(&app, (caller.tenant, id), sent).await?;

@@ -2,9 +2,7 @@
 
 use actors::task_lines;
 use api::records::DeletedRecord;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::grant::Grant;
 use protocol::jobs::{Command, Job, RetrySpec, TaskResult, TaskSpec, TaskState};
 use protocol::versions::ProtocolRange;
@@ -12,11 +10,11 @@ use protocol::{JobId, Reply, windows};
 use web::admission::{Admitted, storing};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotentWrite;
 use web::json::{BodyDigests, Empty, Json};
 use web::openapi::ProblemResponse;
-use web::query::{NoQuery, Segments};
+use web::query::Segments;
 use web::{closed, reads};
 
 use super::result_lines::lines;
@@ -29,16 +27,14 @@ use crate::copies;
     operation_id = "jobs_cancel",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "It is cancelled", body = api::jobs::Job),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn cancel(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     change(&app, &caller, path, |job| Command::Cancel { job }, &write).await
 }
 
@@ -47,16 +43,14 @@ pub(super) async fn cancel(
     operation_id = "jobs_pause",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "It is paused", body = api::jobs::Job),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn pause(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     change(&app, &caller, path, |job| Command::Pause { job }, &write).await
 }
 
@@ -65,16 +59,14 @@ pub(super) async fn pause(
     operation_id = "jobs_resume",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "It goes on", body = api::jobs::Job),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn resume(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     change(&app, &caller, path, |job| Command::Resume { job }, &write).await
 }
 
@@ -84,7 +76,7 @@ async fn change(
     path: Named,
     command: impl FnOnce(JobId) -> Command,
     write: &IdempotentWrite,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((job,)) = path?;
     let tenant = caller.tenant;
     copies::check_control(app, caller, job).await?;
@@ -101,15 +93,9 @@ async fn change(
     operation_id = "jobs_delete",
     params(("id" = String, Path, description = "The job")),
     responses((status = 200, description = "It is deleted", body = DeletedRecord),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
-pub(super) async fn delete(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+        (status = 409, response = ProblemResponse)))]
+pub(super) async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Named) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((job,)) = path?;
     copies::check_control(&app, &caller, job).await?;
     app.check_protocol(ProtocolRange::ADMISSION)?;
@@ -125,16 +111,14 @@ pub(super) async fn delete(
     params(("id" = String, Path, description = "The job, which has ended")),
     responses((status = 202, description = "The new job; it spends no units",
         body = api::jobs::Submitted),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn retry(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Named,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Empty>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((of,)) = path?;
     copies::check_control(&app, &caller, of).await?;
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
@@ -206,11 +190,7 @@ async fn failed_of(
     operation_id = "jobs_queue",
     responses((status = 200, description = "As the owner of the tenant's shard sees it",
         body = api::jobs::Queue)))]
-pub(super) async fn queue(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+pub(super) async fn queue(app: App, caller: Caller<JOBS_READ>) -> HttpResult {
     app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let fetched = app.fetch(reads::queue(caller.tenant)).await?;
     Ok(fetched.render(|queue, group| api::jobs::Queue {

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actors::task_lines::{self, Document};
-use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use base::shares::Pool;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -19,7 +18,7 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::{Code, Problem, unstored};
+use web::error::{Code, HttpResult, Problem, unstored};
 use web::openapi::ProblemResponse;
 use web::query::{Query, Read, Segments};
 use web::reads::{self, Fetched};
@@ -38,13 +37,13 @@ const TURN_WITHIN: Duration = Duration::from_secs(10);
     operation_id = "jobs_report",
     params(("id" = String, Path, description = "A job that has completed or failed"), Query<Read<()>>),
     responses((status = 200, description = "The findings", body = api::jobs::JobReport),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn report(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     copies::check_read(&app, &caller, id).await?;
     let Fetched { value: job, group, served } =

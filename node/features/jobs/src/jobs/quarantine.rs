@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use api::List;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use inference::QUARANTINE_AT;
 use protocol::jobs::Blob;
 use protocol::records::timers::Timer;
@@ -16,11 +15,10 @@ use protocol::{Digest, JobId, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
-use web::error::{Code, Problem, unstored};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, unstored};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
-use web::query::{FromQuery, NoQuery, Order, Page, Parameters, Query, Segments};
+use web::query::{FromQuery, Order, Page, Parameters, Query, Segments};
 use web::reads::{self, Fetched};
 use web::served::Served;
 
@@ -99,14 +97,13 @@ impl FromQuery for QuarantineQuery {
 #[utoipa::path(get, path = LIST, tag = "quarantine",
     operation_id = "quarantine_list",
     params(("id" = String, Path, description = "The job"), Query<QuarantineQuery>),
-    responses((status = 200, description = "A page", body = List<api::quarantine::QuarantinedDocument>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<api::quarantine::QuarantinedDocument>)))]
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(QuarantineQuery(review, page)): Query<QuarantineQuery>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((job,)) = path?;
     copies::check_read(&app, &caller, job).await?;
     let (mut rows, served) = reviewed(&app, caller.tenant, job).await?;
@@ -131,14 +128,8 @@ pub(super) async fn list(
 #[utoipa::path(get, path = "/v1/jobs/{id}/quarantine/summary", tag = "quarantine",
     operation_id = "quarantine_summary",
     params(("id" = String, Path, description = "The job")),
-    responses((status = 200, description = "The totals so far", body = api::quarantine::ReviewSummary),
-        (status = 404, response = ProblemResponse)))]
-pub(super) async fn summary(
-    State(app): State<App>,
-    caller: Caller<JOBS_READ>,
-    path: Named,
-    _: NoQuery,
-) -> Result<Response, Problem> {
+    responses((status = 200, description = "The totals so far", body = api::quarantine::ReviewSummary)))]
+pub(super) async fn summary(app: App, caller: Caller<JOBS_READ>, path: Named) -> HttpResult {
     let Segments((job,)) = path?;
     copies::check_read(&app, &caller, job).await?;
     let (rows, served) = reviewed(&app, caller.tenant, job).await?;
@@ -172,16 +163,14 @@ impl FromShape for Note {
     operation_id = "quarantine_release",
     params(("id" = String, Path, description = "The job"), ("doc_id" = String, Path, description = "The document")),
     responses((status = 200, description = "It is released", body = api::quarantine::QuarantinedDocument),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn release(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: NamedDocument,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Note>,
-) -> Result<Response, Problem> {
-    decide(&app, &caller, path, &idempotency, body, RELEASED).await
+) -> HttpResult {
+    decide(&app, &caller, path, body, RELEASED).await
 }
 
 /// Confirm that a quarantined document is dangerous
@@ -189,27 +178,24 @@ pub(super) async fn release(
     operation_id = "quarantine_confirm",
     params(("id" = String, Path, description = "The job"), ("doc_id" = String, Path, description = "The document")),
     responses((status = 200, description = "It is confirmed", body = api::quarantine::QuarantinedDocument),
-        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
+        (status = 409, response = ProblemResponse)))]
 pub(super) async fn confirm(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: NamedDocument,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Note>,
-) -> Result<Response, Problem> {
-    decide(&app, &caller, path, &idempotency, body, CONFIRMED).await
+) -> HttpResult {
+    decide(&app, &caller, path, body, CONFIRMED).await
 }
 
 async fn decide(
     app: &App,
     caller: &Caller<JOBS_WRITE>,
     path: NamedDocument,
-    idempotency: &Idempotency,
     body: Json<Note>,
     decision: &str,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((job, doc_id)) = path?;
     copies::check_read(app, caller, job).await?;
     let (mut found, _) = results(app, caller.tenant, job, |result| result.doc_id == doc_id).await?;

@@ -2,7 +2,6 @@
 
 use api::List;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
@@ -15,7 +14,7 @@ use serde_json::value::RawValue;
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::boxed;
-use web::error::{InvalidField, Problem, unstored};
+use web::error::{HttpResult, InvalidField, Problem, unstored};
 use web::headers::prefers;
 use web::memory::{self, PAGE_BYTES_MAX};
 use web::openapi::ProblemResponse;
@@ -56,12 +55,12 @@ impl FromQuery for ResultsQuery {
         description = "A page; as NDJSON all, one `DocumentResult` per line")))]
 #[boxed]
 pub async fn results(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Read { query: ResultsQuery { page, filter }, consistency }): Query<Read<ResultsQuery>>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let Fetched { value: job, group, served } =
         app.fetch_with(reads::job(caller.tenant, id), consistency).await?;
@@ -91,11 +90,11 @@ pub async fn results(
             content((List<api::jobs::Record> = "application/json"), (String = "application/x-ndjson"))),
         (status = 403, response = ProblemResponse)))]
 pub(super) async fn download(
-    State(app): State<App>,
+    app: App,
     Signed(tenant): Signed,
     path: Named,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     const AROUND: [&str; 2] =
         [r#"{"object":"list","has_more":false,"next_cursor":null,"data":["#, "]}"];
     let Segments((id,)) = path?;
@@ -193,7 +192,7 @@ async fn list(
     scope: &str,
     page: &Page,
     filter: &ResultFilter,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     if page.order == Order::Descending {
         let pointer = "?order".to_owned();
         let detail = "must be asc: results are as submitted".to_owned();

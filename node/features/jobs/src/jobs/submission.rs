@@ -3,9 +3,7 @@
 use actors::jobs::task_documents;
 use actors::task_lines::{self, Document};
 use api::anonymize::AnonymizeOptions;
-use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::Response;
 use base::grant::Grant;
 use blobs::BlobError;
 use bytes::Bytes;
@@ -19,11 +17,10 @@ use protocol::{JobId, Name, Reply, TenantId};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_WRITE};
-use web::error::{Code, Problem, unstored};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem, unstored};
+use web::idempotency::IdempotentWrite;
 use web::json::Json;
 use web::openapi::ProblemResponse;
-use web::query::NoQuery;
 use web::{boxed, closed, model_choice};
 
 use super::backlog::estimate_retry_after;
@@ -61,14 +58,8 @@ pub struct Submit {
     responses((status = 202, description = "Accepted; it survives the loss of any node",
         body = api::jobs::Submitted), (status = 409, response = ProblemResponse)))]
 #[boxed]
-pub async fn submit(
-    State(app): State<App>,
-    caller: Caller<JOBS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
-    body: Json<Submit>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+pub async fn submit(app: App, caller: Caller<JOBS_WRITE>, body: Json<Submit>) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let documents = body.value.documents.len();
     caller.check_size(documents, body.digests.bytes)?;
     let checked = body.value.checked(&app, &caller).await?;
@@ -96,7 +87,7 @@ async fn replayed(
     tenant: TenantId,
     write: &IdempotentWrite,
     problem: Problem,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     submitted(app, tenant, app.replay_or(problem, tenant, write).await?)
 }
 
@@ -264,11 +255,7 @@ impl Prepared {
 }
 
 /// The response to a submission or a retry.
-pub fn submitted(
-    app: &App,
-    tenant: TenantId,
-    written: CommittedWrite,
-) -> Result<Response, Problem> {
+pub fn submitted(app: &App, tenant: TenantId, written: CommittedWrite) -> HttpResult {
     let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
     let body = api::jobs::Submitted {
         id: job.id.to_string(),

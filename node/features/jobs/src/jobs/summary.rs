@@ -4,16 +4,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use axum::extract::State;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use blobs::BlobError;
 use futures::StreamExt as _;
 use protocol::jobs::{Blob, TaskState};
 use protocol::{Digest, TenantId};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::{Problem, unstored};
-use web::openapi::ProblemResponse;
+use web::error::{HttpResult, unstored};
 use web::query::{Query, Read, Segments};
 use web::reads::{self, Fetched};
 
@@ -32,14 +30,13 @@ const TASKS_KEPT_MAX: usize = 4096;
 #[utoipa::path(get, path = "/v1/jobs/{id}/summary", tag = "jobs",
     operation_id = "jobs_summary",
     params(("id" = String, Path, description = "The job"), Query<Read<()>>),
-    responses((status = 200, description = "The totals so far", body = api::jobs::ResultSummary),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The totals so far", body = api::jobs::ResultSummary)))]
 pub(super) async fn summary(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Read { query: (), consistency }): Query<Read<()>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let Fetched { value: job, group, served } =
         app.fetch_with(reads::job(caller.tenant, id), consistency).await?;

@@ -1,13 +1,10 @@
 //! The route that lists the tasks of a job and the nodes that run them.
 
 use api::List;
-use axum::extract::State;
-use axum::response::Response;
 use protocol::jobs::{Job, Status, TaskState};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
-use web::error::Problem;
-use web::openapi::ProblemResponse;
+use web::error::HttpResult;
 use web::query::{Order, Page, Query, Read, Segments};
 use web::reads;
 
@@ -19,14 +16,13 @@ const ROUTE: &str = "/v1/jobs/{id}/tasks";
 #[utoipa::path(get, path = ROUTE, tag = "jobs",
     operation_id = "jobs_tasks",
     params(("id" = String, Path, description = "The job"), Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<api::jobs::Task>),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "A page", body = List<api::jobs::Task>)))]
 pub(super) async fn tasks(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_READ>,
     path: Named,
     Query(Read { query: page, consistency }): Query<Read<Page>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((id,)) = path?;
     let fetched = app.fetch_with(reads::job(caller.tenant, id), consistency).await?;
     let scope = format!("{} {id}", caller.tenant);

@@ -10,12 +10,11 @@ use protocol::versions::ProtocolRange;
 use protocol::{Command, Digest, JobId, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::json::Item;
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::reads;
-use web::records::internal;
 
 use crate::uploads::{Changes, Contents};
 

@@ -8,9 +8,8 @@ use protocol::records::{Admission, Transaction, Write};
 use protocol::{Outcome, Refusal, TenantId, Time};
 use web::app::{App, refused};
 use web::closed;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::query::Consistency;
-use web::records::internal;
 use web::timers::{Due, tenant_rests};
 
 use super::{Recurring, Rest, Routine};

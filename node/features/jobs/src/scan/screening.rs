@@ -11,7 +11,6 @@ use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::boxed;
 use web::error::{Code, Outcome, Problem};
-use web::idempotency::Idempotency;
 use web::json::BodyDigests;
 
 use crate::anonymizer::{AnonymizeError, label_scanned};
@@ -45,7 +44,6 @@ pub struct Finding {
 pub async fn screen(
     app: &App,
     caller: &Caller<SCAN>,
-    idempotency: &Idempotency,
     body: BodyDigests,
     texts: &[Screened<'_>],
 ) -> Result<(CommittedWrite, Vec<Finding>), Problem> {
@@ -73,7 +71,7 @@ pub async fn screen(
         // A request without text counts as the scan of an empty document.
         groups.push(Group { source: Source::Auto, texts: vec![String::new()] });
     }
-    let write = caller.idempotent_write(idempotency, body);
+    let write = caller.idempotent_write(body);
     let (written, scores) = admit_and_scan(app, caller, &write, body.bytes, groups, None).await?;
     let mut findings: Vec<_> = texts.iter().map(|_| Finding::default()).collect();
     for (owner, result) in owners.into_iter().zip(&scores.results) {

@@ -1,19 +1,15 @@
 //! `POST /v1/schedules/{id}/backfill`: starts the work of past ticks, one after the other.
 
 use api::records::Resource as _;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::Time;
 use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
 use web::optimistic::{Cost, replacing};
-use web::query::{Keyed, NoQuery, key, time};
+use web::query::{Keyed, key, time};
 
 use super::{Stored, check_caller};
 
@@ -42,18 +38,15 @@ impl FromShape for Backfill {
 #[utoipa::path(post, path = "/v1/schedules/{id}/backfill", tag = "schedules",
     operation_id = "schedules_backfill",
     params(("id" = String, Path, description = "The schedule")),
-    responses((status = 202, description = "The schedule; its runs show each tick", body = api::schedules::Schedule),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 202, description = "The schedule; its runs show each tick", body = api::schedules::Schedule)))]
 pub(super) async fn backfill(
-    State(app): State<App>,
+    app: App,
     caller: Caller<JOBS_WRITE>,
     path: Keyed,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Backfill>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
-    let write = caller.idempotent_write(&idempotency, body.digests);
+    let write = caller.idempotent_write(body.digests);
     let key = key(path)?;
     let Backfill { from, to } = body.value;
     let to = to.min(base::clock::now());

@@ -15,8 +15,7 @@ use protocol::{JobId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::closed::needs_of_job;
-use web::error::{Code, Problem};
-use web::records::internal;
+use web::error::{Code, Problem, internal};
 
 use super::timetable::{CatchUp, Rhythm, Timetable};
 use crate::recurring::{Recurring, Rest, Routine, Step, reason};

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::http::{Method, StatusCode};
-use axum::response::Response;
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
 use protocol::records::{
@@ -17,11 +15,10 @@ use serde::{Deserialize, Serialize};
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_WRITE};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::grants::Viewpoint;
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::query::NoQuery;
 use web::reads;
 use web::signed::Origin;
 
@@ -139,14 +136,12 @@ impl Decided {
     operation_id = "uploads_create",
     responses((status = 200, description = "The URLs, in the order of the files", body = api::uploads::Upload)))]
 pub(super) async fn announce(
-    State(app): State<App>,
+    app: App,
     caller: Caller<DOCUMENTS_WRITE>,
     origin: Origin,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: Json<Announcement>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let tenant = caller.tenant;
     caller.check_size(0, body.value.sizes.iter().copied().max().unwrap_or_default())?;
     app.check_protocol(ProtocolRange::WORKLOADS)?;

@@ -8,10 +8,9 @@ use protocol::records::{Check, RecordId, Transaction};
 use protocol::{Command, Digest, TenantId, codec};
 use web::app::{App, CommittedWrite};
 use web::boxed;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::optimistic::contended;
-use web::records::internal;
 
 use super::ATTEMPTS_MAX;
 use super::file::File;

@@ -18,9 +18,8 @@ use protocol::versions::ProtocolRange;
 use protocol::{TenantId, documents};
 use tokio::sync::mpsc::Receiver;
 use web::app::App;
-use web::error::{Code, Outcome, Problem, unstored};
+use web::error::{Code, Outcome, Problem, internal, unstored};
 use web::grants::Viewpoint;
-use web::records::internal;
 use web::{boxed, memory};
 
 use super::file::File;

@@ -19,8 +19,7 @@ use protocol::records::timers::Queue;
 use protocol::records::{Admission, Write};
 use protocol::webhooks::{WATCH_CHANGED, WATCH_FAILED};
 use serde::{Deserialize, Serialize};
-use web::error::{Code, Problem};
-use web::records::internal;
+use web::error::{Code, Problem, internal};
 
 use super::difference::Difference;
 

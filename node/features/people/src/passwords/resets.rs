@@ -4,17 +4,16 @@ use std::sync::Arc;
 
 use api::people::{PasswordSet, ResetAccepted};
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use base::clock;
 use protocol::records::Transaction;
 use protocol::{Command, TenantId};
 use tracing::warn;
 use web::app::App;
 use web::context::Context;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotencyKey;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
@@ -77,11 +76,11 @@ impl FromShape for ConfirmReset {
     request_body = RequestReset,
     responses((status = 202, description = "The same for every address", body = ResetAccepted)))]
 pub(super) async fn request(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<RequestReset>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     body.value.queue(app, body.context)?;
     Ok((StatusCode::ACCEPTED, Json(ResetAccepted { accepted: true })).into_response())
 }
@@ -149,11 +148,11 @@ async fn send_links(app: &App, context: &Context, wanted: &RequestReset) -> Resu
     responses((status = 200, description = "The password is set", body = PasswordSet),
         (status = 401, response = ProblemResponse)))]
 pub(super) async fn confirm(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<ConfirmReset>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let SecretBody { value: ConfirmReset { token, password }, context, .. } = body;
     let mut account = account_of(&app, &token).await?;
     anonymous::admit(&app, &context, account.tenant, &account.user).await?;

@@ -11,8 +11,7 @@ use protocol::{Command, TenantId};
 use web::app::App;
 use web::boxed;
 use web::context::Context;
-use web::error::Problem;
-use web::records::internal;
+use web::error::{Problem, internal};
 
 use super::refresh::{Renewal, renew};
 use super::sign_in::SignIn;

@@ -3,19 +3,15 @@
 use api::List;
 use api::people::SessionMethod;
 use api::records::DeletedRecord;
-use axum::extract::State;
-use axum::response::Response;
 use protocol::keys::Scope;
 use protocol::people::{Session, SignInMethod, User};
 use protocol::records::{Collection as _, Record, RecordId, RecordKey};
 use web::app::App;
 use web::auth::{ANY, Caller, Principal};
 use web::conditions::Conditions;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
 use web::json::BodyDigests;
-use web::openapi::ProblemResponse;
-use web::query::{FromQuery, NoQuery, Page, Parameters, Query, Read, Segments};
+use web::query::{FromQuery, Page, Parameters, Query, Read, Segments};
 
 use crate::roles;
 
@@ -40,10 +36,10 @@ impl FromQuery for Listing {
     params(Query<Read<Listing>>),
     responses((status = 200, description = "A page", body = List<api::people::Session>)))]
 pub(super) async fn list(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     Query(Read { query: Listing { user, page }, consistency }): Query<Read<Listing>>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let user = match (only_user(&caller, Scope::KeysRead)?, user) {
         (Some(own), Some(asked)) if *own != asked => {
             return Err(Problem::scope_missing(Scope::KeysWrite.name()));
@@ -60,16 +56,13 @@ pub(super) async fn list(
 #[utoipa::path(delete, path = "/v1/sessions/{id}", tag = "sessions",
     operation_id = "sessions_delete",
     params(("id" = String, Path, description = "The session")),
-    responses((status = 200, description = "The session has ended", body = DeletedRecord),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 200, description = "The session has ended", body = DeletedRecord)))]
 pub(super) async fn delete(
-    State(app): State<App>,
+    app: App,
     caller: Caller<ANY>,
     path: Result<Segments<(RecordKey,)>, Problem>,
-    _: NoQuery,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     let only = only_user(&caller, Scope::KeysWrite)?;
     let Segments((id,)) = path?;
     let own = caller.user().map(|member| &member.id.name);

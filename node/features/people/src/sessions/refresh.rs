@@ -5,9 +5,7 @@
 //! be used again for a few seconds, and gives no further refresh token then.
 
 use api::people::SessionTokens;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use base::clock;
 use protocol::Command;
 use protocol::people::{Session, User};
@@ -15,8 +13,8 @@ use protocol::records::{RecordId, Transaction, Write};
 use tracing::info;
 use web::app::{App, CommittedWrite};
 use web::context::Context;
-use web::error::Problem;
-use web::idempotency::Idempotency;
+use web::error::{HttpResult, Problem};
+use web::idempotency::IdempotencyKey;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
@@ -63,11 +61,11 @@ impl FromShape for Refresh {
     responses((status = 200, description = "The next tokens of the session", body = SessionTokens),
         (status = 401, response = ProblemResponse)))]
 pub(super) async fn refresh(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<Refresh>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let token = RefreshToken::open(&app.pepper()?, &body.value.token, Carrier::Body);
     let token = token.ok_or_else(Problem::unauthenticated)?;
     match renew(&app, &body.context, &token).await? {

@@ -3,17 +3,16 @@
 use api::people::{SessionTokens, SignInOptions, TokenKey, TokenKeys};
 use api::whoami::TenantOfKey;
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::people::{SignInMethod, User};
 use protocol::records::{Check, RecordId, Transaction};
 use web::app::App;
 use web::auth::tokens::SigningKey;
 use web::context::Context;
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem};
+use web::idempotency::IdempotencyKey;
 use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
@@ -55,11 +54,11 @@ impl FromShape for SignIn {
         (status = 409, response = ProblemResponse),
         (status = 429, response = ProblemResponse)))]
 pub(super) async fn create(
-    State(app): State<App>,
+    app: App,
     _: NoQuery,
-    _: Idempotency,
+    _: IdempotencyKey,
     body: SecretBody<SignIn>,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let entered = body.value.enter(&app, &body.context, StatusCode::CREATED).await?;
     Ok((StatusCode::CREATED, Json(entered.tokens)).into_response())
 }
@@ -136,7 +135,7 @@ async fn start_session(
 #[utoipa::path(get, path = "/v1/sign-in", tag = "sign-in",
     operation_id = "sign_in_options",
     responses((status = 200, description = "The offers", body = SignInOptions)))]
-pub(super) async fn options(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+pub(super) async fn options(app: App, _: NoQuery) -> HttpResult {
     let settings = app.feature::<Settings>()?;
     Ok(Json(SignInOptions { signup: settings.signup, mail: settings.has_mail }).into_response())
 }
@@ -145,7 +144,7 @@ pub(super) async fn options(State(app): State<App>, _: NoQuery) -> Result<Respon
 #[utoipa::path(get, path = "/.well-known/jwks.json", tag = "sign-in",
     operation_id = "sessions_keys",
     responses((status = 200, description = "A JWK set", body = TokenKeys)))]
-pub(super) async fn keys(State(app): State<App>, _: NoQuery) -> Result<Response, Problem> {
+pub(super) async fn keys(app: App, _: NoQuery) -> HttpResult {
     let signing = SigningKey::of(&app)?;
     let key = TokenKey {
         kty: "OKP".to_owned(),

@@ -20,8 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use url::Url;
 use web::app::App;
-use web::error::Problem;
-use web::records::internal;
+use web::error::{Problem, internal};
 
 use super::calls::ProviderCalls;
 use super::discovery::{Discovered, RESPONSE_BYTES_MAX, get_json};

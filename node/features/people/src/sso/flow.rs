@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use api::people::SessionTokens;
-use axum::extract::State;
 use axum::http::header::{ACCEPT, COOKIE, LOCATION, REFERRER_POLICY, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use base::clock;
 use protocol::TenantId;
@@ -14,11 +13,10 @@ use protocol::versions::ProtocolRange;
 use url::{Url, form_urlencoded};
 use web::app::App;
 use web::context::Context;
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
-use web::records::internal;
 use web::served::NotInLog;
 
 use super::calls::ProviderCalls;
@@ -32,7 +30,6 @@ const CALLBACK: &str = "/v1/sso/callback";
 const COOKIE_NAME: &str = "skep_sso";
 const NO_PROVIDER: &str = "no tenant with this id or domain has single sign-on";
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(start), Guards::OPEN).with(handler!(callback), Guards::OPEN)
 }
@@ -69,15 +66,14 @@ impl FromQuery for Callback {
     operation_id = "sso_start",
     params(("tenant" = String, Path, description = "The id or the domain of the tenant")),
     responses((status = 302, description = "To the provider"),
-        (status = 303, description = "To the console with an error, if `Accept` has HTML"),
-        (status = 404, response = ProblemResponse)))]
+        (status = 303, description = "To the console with an error, if `Accept` has HTML")))]
 async fn start(
-    State(app): State<App>,
+    app: App,
     Extension(context): Extension<Arc<Context>>,
     path: Result<Segments<(String,)>, Problem>,
     _: NoQuery,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let Segments((named,)) = path?;
     match begin(&app, &context, &named).await {
         Err(problem) if accepts(&headers, "text/html") => {
@@ -98,11 +94,11 @@ async fn start(
         (status = 403, response = ProblemResponse),
         (status = 422, response = ProblemResponse)))]
 async fn callback(
-    State(app): State<App>,
+    app: App,
     Extension(context): Extension<Arc<Context>>,
     Query(callback): Query<Callback>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let finished = finish(&app, &context, callback).await;
     if accepts(&headers, "application/json") {
         return Ok(Json(finished?.tokens).into_response());
@@ -125,7 +121,7 @@ async fn callback(
     to_console(&app, &fields)
 }
 
-async fn begin(app: &App, context: &Context, named: &str) -> Result<Response, Problem> {
+async fn begin(app: &App, context: &Context, named: &str) -> HttpResult {
     app.check_protocol(ProtocolRange::PEOPLE)?;
     let tenant = match TenantId::parse(named) {
         Ok(tenant) => tenant,
@@ -189,7 +185,7 @@ async fn finish(app: &App, context: &Context, callback: Callback) -> Result<Fini
 }
 
 /// A redirect to the console. The fields are in the fragment, which a browser sends to no server.
-fn to_console(app: &App, fields: &[(&str, &str)]) -> Result<Response, Problem> {
+fn to_console(app: &App, fields: &[(&str, &str)]) -> HttpResult {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     let location = format!("{}/console/#/sso?{query}", prefix(app)?);
     let headers = [(LOCATION, location.as_str()), (REFERRER_POLICY, "no-referrer")];

@@ -16,9 +16,8 @@ use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::users::role_scopes;
 use web::context::{CallerIdentity, Context};
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::optimistic::{contended, replacing};
-use web::records::internal;
 
 use super::id_token::Person;
 use super::provider::{Provider, TenantProvider};

@@ -10,10 +10,9 @@ use protocol::people::{Session, SignInMethod};
 use protocol::records::{Collection, Query, RecordId, RecordKey, Transaction, Write};
 use serde::{Deserialize, Serialize};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::query::Consistency;
 use web::reads;
-use web::records::internal;
 
 /// Sessions that one transaction deletes.
 const SESSIONS_AT_ONCE: u32 = 100;

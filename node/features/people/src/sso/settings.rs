@@ -6,9 +6,8 @@ use actors::outbox;
 use api::records::{DeletedRecord, Versioned};
 use api::sso::IdentityProvider;
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::records::{RecordKey, Write};
@@ -17,15 +16,13 @@ use web::app::App;
 use web::auth::users::role_scopes;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
-use web::error::{Code, Problem};
-use web::idempotency::Idempotency;
+use web::error::{Code, HttpResult, Problem, internal};
 use web::json::{BodyDigests, FromShape, Item, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
-use web::query::{NoQuery, Query, Read};
+use web::query::{Query, Read};
 use web::reads;
-use web::records::internal;
 
 use super::calls::ProviderCalls;
 use super::discovery;
@@ -40,7 +37,6 @@ const GROUPS_MAX: usize = 100;
 const GROUP_BYTES_MAX: usize = 256;
 const CLIENT_CHARS_MAX: usize = 1024;
 
-/// The operations of this file.
 pub(super) fn operations() -> Operations {
     Operations::new()
         .with(handler!(get), Guards::READ)
@@ -101,14 +97,13 @@ fn role(item: Item<'_, '_>) -> Option<RecordKey> {
     operation_id = "identity_provider_get",
     params(Query<Read<()>>, Conditions),
     responses((status = 200, description = "The provider, without the secret", body = IdentityProvider),
-        (status = 304, description = "It has an entity tag of `If-None-Match`"),
         (status = 404, response = ProblemResponse)))]
 async fn get(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_READ>,
     Query(read): Query<Read<()>>,
     conditions: Conditions,
-) -> Result<Response, Problem> {
+) -> HttpResult {
     let (record, served) = app.record(caller.tenant, Provider::id(), read.consistency).await?;
     let provider = record.value().map_err(internal)?;
     let shown = show(&app, caller.tenant, provider, record.version().into())?;
@@ -122,14 +117,12 @@ async fn get(
     request_body = PutProvider,
     responses((status = 200, description = "The provider, without the secret", body = IdentityProvider)))]
 async fn put(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
-    _: NoQuery,
     conditions: Conditions,
-    idempotency: Idempotency,
     body: SecretBody<PutProvider>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let tenant = caller.tenant;
     let PutProvider { issuer, client_id, client_secret, roles, default_role } = body.value;
     let sealed = outbox::seal(&app.pepper()?, tenant, client_secret.as_bytes());
@@ -164,14 +157,8 @@ async fn put(
     params(Conditions),
     responses((status = 200, description = "It is deleted", body = DeletedRecord),
         (status = 404, response = ProblemResponse)))]
-async fn delete(
-    State(app): State<App>,
-    caller: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    conditions: Conditions,
-    idempotency: Idempotency,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, BodyDigests::of_nothing());
+async fn delete(app: App, caller: Caller<KEYS_WRITE>, conditions: Conditions) -> HttpResult {
+    let write = caller.idempotent_write(BodyDigests::of_nothing());
     check_former(&app, &caller).await?;
     let deleted = app.delete_record(&caller, Provider::id(), &conditions, &write).await;
     // A 404 may answer the repetition of a request that was interrupted before the sessions had ended.

@@ -1,21 +1,17 @@
 //! `POST /v1/users`: a user with a mail address, who gets a password or an invitation.
 
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use protocol::people::User;
 use protocol::records::{RecordKey, Transaction};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE};
 use web::conditions::tagged;
-use web::error::{Code, Problem};
-use web::idempotency::{Idempotency, IdempotentWrite};
+use web::error::{Code, HttpResult, Problem, internal};
+use web::idempotency::IdempotentWrite;
 use web::json::{FromShape, Item, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{Cost, replacing};
-use web::query::NoQuery;
 use web::reads;
-use web::records::internal;
 
 use crate::accounts::{AddressKey, UserAddress, parse_address};
 use crate::hashing::Password;
@@ -58,13 +54,11 @@ impl FromShape for CreateUser {
     responses((status = 201, description = "The user", body = api::people::User),
         (status = 409, response = ProblemResponse)))]
 pub(super) async fn create(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
-    _: NoQuery,
-    idempotency: Idempotency,
     body: SecretBody<CreateUser>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let CreateUser { email, role, password, name } = body.value;
     let address = AddressKey::of(&app, &email)?;
     let mut user = User::new(name.unwrap_or_else(super::default_name), role, rand::random());

@@ -1,21 +1,17 @@
 //! Access tokens that an API key issues for a user whom the tenant has signed in by its own means. Such a token has no
 //! scope that its key lacks.
 
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use protocol::people::User;
 use protocol::records::{Admission, Check, RecordId, Transaction};
 use protocol::{Command, Refusal};
 use web::app::{App, refused};
 use web::auth::users::Token;
 use web::auth::{Caller, KEYS_WRITE, Principal};
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem};
 use web::headers::Credential;
-use web::idempotency::Idempotency;
 use web::json::{FromShape, Json, Object, request_schemas};
-use web::openapi::ProblemResponse;
-use web::query::{Consistency, NoQuery, Segments};
+use web::query::{Consistency, Segments};
 
 use super::Named;
 
@@ -42,18 +38,15 @@ impl FromShape for CreateToken {
 #[utoipa::path(post, path = "/v1/users/{name}/tokens", tag = "users",
     operation_id = "users_create_token",
     params(("name" = String, Path, description = "The user")),
-    responses((status = 201, description = "The token", body = api::users::AccessToken),
-        (status = 404, response = ProblemResponse)))]
+    responses((status = 201, description = "The token", body = api::users::AccessToken)))]
 pub(super) async fn token(
-    State(app): State<App>,
+    app: App,
     caller: Caller<KEYS_WRITE>,
     path: Named,
-    _: NoQuery,
     headers: HeaderMap,
-    idempotency: Idempotency,
     body: Json<CreateToken>,
-) -> Result<Response, Problem> {
-    let write = caller.idempotent_write(&idempotency, body.digests);
+) -> HttpResult {
+    let write = caller.idempotent_write(body.digests);
     let Segments((user,)) = path?;
     if !matches!(caller.principal, Principal::ApiKey(_)) {
         return Err(Problem::new(Code::ScopeMissing).detail("only an API key issues tokens"));

@@ -17,8 +17,7 @@ use protocol::records::{Admission, Transaction, Write};
 use protocol::webhooks::{PIPELINE_COMPLETED, PIPELINE_FAILED};
 use protocol::{JobId, Refusal, TenantId};
 use web::app::{App, refused};
-use web::error::Problem;
-use web::records::internal;
+use web::error::{Problem, internal};
 
 use super::Driver;
 use crate::flow;

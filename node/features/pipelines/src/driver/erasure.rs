@@ -8,23 +8,19 @@ use jobs::copies::{Copies, stored};
 use jobs::runs::Run;
 use protocol::JobId;
 use protocol::records::{Page, RecordId, RecordKey};
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::optimistic::{contended, replacing};
-use web::records::internal;
-use web::sweep::Sweep;
+use web::sweep::{DOCUMENTS_MAX, Sweep};
 
 use super::ending::erase_job;
 use crate::flow;
-
-/// Most documents that an erasure names.
-const NAMED_MAX: usize = 500;
 
 /// Ends each run that has stored an erased document or is about to, and erases its input and the texts and results of
 /// all its jobs.
 pub(crate) async fn sweep(sweep: &Sweep) -> Result<(), Problem> {
     let Some(erased) = &sweep.erased else { return Ok(()) };
     // Beyond its limit, the erasure of a user does not name the documents, so every deleted one counts.
-    let has_unnamed = erased.user.is_some() && erased.documents.len() >= NAMED_MAX;
+    let has_unnamed = erased.user.is_some() && erased.documents.len() >= DOCUMENTS_MAX;
     let is_erased =
         |id: &String| erased.documents.contains(id) || (has_unnamed && sweep.is_gone([id]));
     let mut keys = BTreeSet::new();

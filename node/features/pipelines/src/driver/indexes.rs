@@ -10,10 +10,9 @@ use protocol::documents::search::{Encoder, Generations};
 use protocol::features::Feature;
 use protocol::records::{Admission, Transaction};
 use protocol::tenants::Tenant;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::grants::Viewpoint;
 use web::optimistic::replacing;
-use web::records::internal;
 
 use super::{Driver, complete, fail};
 

@@ -15,8 +15,7 @@ use protocol::models::{BUILT_IN, ModelId, Source, THOROUGH};
 use protocol::records::{Admission, RecordKey, Transaction};
 use protocol::tenants::Tenant;
 use protocol::{JobId, Name};
-use web::error::{Code, Problem};
-use web::records::internal;
+use web::error::{Code, Problem, internal};
 use web::{closed, model_choice};
 
 use super::{Driver, FAILED, QUARANTINED, rejection};

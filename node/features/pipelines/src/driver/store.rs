@@ -13,10 +13,9 @@ use protocol::documents::{
 };
 use protocol::features::Feature;
 use protocol::records::{RecordKey, Transaction};
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::portable::{is_line, is_short};
-use web::records::internal;
 
 use super::{Driver, FAILED, rejection};
 use crate::flow::Flow;

@@ -4,12 +4,11 @@ use jobs::uploads::File;
 use protocol::documents::{Document, DocumentRole, SourceUpload, Version};
 use protocol::records::{Check, Collection, Page, Record, RecordId, RecordKey, Transaction, Write};
 use web::collections;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::optimistic::contended;
-use web::records::internal;
-use web::sweep::{ErasedUser, Sweep};
+use web::sweep::{DOCUMENTS_MAX, ErasedUser, Sweep};
 
-use super::record::{DOCUMENTS_MAX, Erasure};
+use super::record::Erasure;
 use crate::outcomes;
 
 /// A transaction ends with the document that takes it past so many writes.

@@ -10,8 +10,6 @@ use serde::{Deserialize, Serialize};
 use web::grants::user_entry;
 use web::sweep::Erased;
 
-/// Documents that one erasure names. Their deletion must fit into one message to the owner.
-pub(super) const DOCUMENTS_MAX: usize = 500;
 /// The time for which a completed erasure is kept.
 const KEPT_MS: u64 = 400 * 86_400_000;
 
@@ -20,7 +18,7 @@ const KEPT_MS: u64 = 400 * 86_400_000;
 pub(crate) struct Erasure {
     pub(super) id: RecordKey,
     pub(super) erased: Erased,
-    /// Deleted documents of the user beyond [`DOCUMENTS_MAX`].
+    /// Deleted documents of the user beyond [`web::sweep::DOCUMENTS_MAX`].
     pub(super) more_documents: u64,
     /// The key of the user in the directory, until the erasure is completed.
     pub(super) address: Option<Digest>,

@@ -12,11 +12,10 @@ use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transacti
 use protocol::{Refusal, TenantId};
 use web::app::{App, denied, refused};
 use web::auth::{Caller, DOCUMENTS_WRITE};
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::grants::Viewpoint;
 use web::query::PAGE_LIMIT_MAX;
 use web::reads;
-use web::records::internal;
 use web::sweep::{Erased, ErasedUser};
 
 use super::clear::is_owner;

@@ -7,8 +7,7 @@ use axum::body::{Body, Bytes};
 use protocol::hash::Sha256;
 use protocol::{Digest, Time};
 use tokio::sync::mpsc;
-use web::error::{Code, Problem};
-use web::records::internal;
+use web::error::{Code, Problem, internal};
 
 /// Headers and contents are padded to this size.
 pub(super) const BLOCK_BYTES: usize = 512;

@@ -11,10 +11,9 @@ use protocol::billing::{Query, Report};
 use protocol::usage::DaysQuery;
 use protocol::versions::ProtocolRange;
 use serde::Serialize;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::portable::Exported;
 use web::reads::{self, JobRange};
-use web::records::internal;
 
 use super::archive::Archive;
 use super::line::Line;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use api::portability::{ImportedPart, RECORDS, part_of};
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use base::grant::Grant;
 use base::shares::compute;
@@ -24,7 +24,7 @@ use protocol::{Command, Digest, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::collections::Collections;
-use web::error::{Code, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::json::BodyDigests;
 use web::portable::{
@@ -32,7 +32,6 @@ use web::portable::{
 };
 use web::query::Consistency;
 use web::reads::{self, JobRange};
-use web::records::internal;
 use web::served::NotInLog;
 
 use super::entries::{Entries, broken};
@@ -100,7 +99,7 @@ impl Import<'_> {
         mut self,
         mut entries: Entries,
         write: impl FnOnce(BodyDigests) -> IdempotentWrite,
-    ) -> Result<Response, Problem> {
+    ) -> HttpResult {
         let first = entries.next(LINE_BYTES_MAX).await?;
         let (export, part) = part_of(&first.path)
             .filter(|_| first.path.ends_with(RECORDS))

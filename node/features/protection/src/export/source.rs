@@ -11,11 +11,10 @@ use protocol::records::{Query, Record, RecordId, RecordKey};
 use protocol::{TenantId, Time};
 use tokio::time::{Instant, sleep};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::grants::Viewpoint;
 use web::query::Consistency;
 use web::reads::{self, OwnerRead};
-use web::records::internal;
 
 /// Rows of one read.
 pub(super) const PAGE: u32 = 100;

@@ -12,9 +12,8 @@ use protocol::jobs::Blob;
 use protocol::records::{Collection as _, Record, RecordId};
 use tracing::warn;
 use web::collections::Collections;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::portable::{Exported, Kind};
-use web::records::internal;
 
 use super::archive::Archive;
 use super::history;

@@ -4,10 +4,9 @@ use protocol::Digest;
 use protocol::jobs::Blob;
 use protocol::records::Record;
 use web::app::App;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::grants::Viewpoint;
 use web::portable::{Exported, ImportContext, Kind, is_short, is_within, require};
-use web::records::internal;
 
 use super::{Conversation, KEPT_MS, TURNS_KEPT, Turn, shown_to, turns_of};
 

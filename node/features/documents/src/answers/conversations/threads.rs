@@ -11,12 +11,11 @@ use protocol::records::{Check, RecordId, RecordKey, RecordVersion, Write};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_WRITE};
 use web::boxed;
-use web::error::Problem;
+use web::error::{Problem, internal};
 use web::grants::Viewpoint;
 use web::idempotency::IdempotentWrite;
 use web::optimistic::{Cost, replacing};
 use web::query::Consistency;
-use web::records::internal;
 
 use super::{Conversation, KEPT_MS, Turn, key_of, of_owner, shown_to, turns_of};
 

@@ -10,10 +10,9 @@ use protocol::documents::{DocumentRole, UserGrant};
 use protocol::people::{User, UserId};
 use protocol::records::{Record, RecordId, RecordKey};
 use web::app::App;
-use web::error::{Code, Problem};
+use web::error::{Code, Problem, internal};
 use web::query::{Consistency, Order, PAGE_LIMIT_MAX};
 use web::reads;
-use web::records::internal;
 
 use crate::documents::store;
 
