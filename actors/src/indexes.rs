@@ -22,20 +22,25 @@ use tokio::sync::OnceCell;
 use tokio::task::{JoinError, spawn_blocking};
 use tracing::warn;
 
+use crate::derived_backlog::DerivedBacklog;
+use crate::jobs::Workers;
 use crate::owner_request::OwnerError;
 use crate::router::Router;
 
 mod backlog;
 mod commit;
 mod corpus;
-mod embed;
+mod derive;
 mod encoders;
+mod generations;
 mod histories;
 mod queries;
 mod rewrite;
+mod status;
 mod texts;
 mod vector_file;
 mod vectors;
+mod verdicts;
 
 use backlog::Backlogs;
 use corpus::{Corpus, TAGS_SUFFIX};
@@ -55,6 +60,8 @@ const TENANT_WAITING_MAX: usize = 1_024;
 /// Tenants whose texts are analysed at a time, and the longest wait of one for its turn.
 const TURNS_MAX: usize = 4;
 const TURN_WAIT: Duration = Duration::from_secs(60);
+/// Turns of derived work at a time. A tenant has one for each of its two generations, and one for its verdicts.
+const DERIVE_TURNS_MAX: usize = 32;
 
 /// Why an index could not be updated or searched.
 #[derive(Debug, thiserror::Error)]
@@ -67,10 +74,12 @@ pub enum IndexError {
     Owner(#[from] OwnerError),
     #[error("a record cannot be encoded or decoded")]
     Record(#[from] serde_json::Error),
-    #[error("encoder: {0}")]
+    #[error("model: {0}")]
     Model(#[from] crate::models::NotReady),
-    #[error("encoder: {0}")]
+    #[error("model: {0}")]
     Slot(#[from] crate::slots::SlotError),
+    #[error("derived work: {0}")]
+    Derived(String),
     #[error("the index lacks acknowledged changes")]
     Behind,
     #[error(transparent)]
@@ -101,8 +110,12 @@ pub struct Indexes {
     histories: Mutex<histories::Histories>,
     turns: Pool,
     vector_loads: Pool,
-    /// Held by the tenant whose passages are embedded, so that this takes one inference slot.
-    encoder_turn: tokio::sync::Mutex<()>,
+    workers: Workers,
+    derived_backlog: DerivedBacklog,
+    /// The tenants whose passages are in memory as derived work.
+    derive_turns: Pool,
+    /// Held while this node does derived work that the cluster cannot, so that this takes one inference slot.
+    local_turn: tokio::sync::Mutex<()>,
     searches: Pool,
     waiting: Pool,
 }
@@ -111,15 +124,16 @@ impl Indexes {
     /// Starts to follow the replicas of a node. `dir` is created when the first index needs it.
     pub(crate) fn start(
         host: Arc<NodeHost>,
-        router: Router,
         blobs: Blobs,
         encoders: Encoders,
+        workers: Workers,
+        derived_backlog: DerivedBacklog,
         dir: PathBuf,
     ) -> Arc<Self> {
         let indexes = Arc::new(Self {
+            router: encoders.router.clone(),
             encoders,
             host,
-            router,
             blobs,
             dir,
             store: OnceCell::new(),
@@ -131,7 +145,10 @@ impl Indexes {
             histories: Mutex::default(),
             turns: Pool::new("index_turns", TURNS_MAX, 1),
             vector_loads: Pool::new("vector_loads", TURNS_MAX, 1),
-            encoder_turn: tokio::sync::Mutex::default(),
+            workers,
+            derived_backlog,
+            derive_turns: Pool::new("derive_turns", DERIVE_TURNS_MAX, 3),
+            local_turn: tokio::sync::Mutex::default(),
             searches: Pool::new("searches", SEARCHES_MAX, share_of_cores()),
             waiting: Pool::new("waiting_searches", WAITING_MAX, TENANT_WAITING_MAX),
         });

@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::join_all;
-use protocol::jobs::{
-    self, Assignment, Command, FailureCause, FailureCode, Job, NodeInstance, Priority,
-};
+use protocol::jobs::{self, Assignment, Command, FailureCause, FailureCode, Job, NodeInstance};
 use protocol::peer::{OwnerRequest, OwnerResponse, QueueView, ShardBacklog};
 use protocol::tenants::Status;
 use protocol::versions::ProtocolRange;
-use protocol::{Effect, JobId, Reply, TenantId, Time};
+use protocol::{Effect, JobId, Reply, TenantId, Time, derived};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use raft::state_machine::StateMachine;
 use tokio::sync::broadcast::error::RecvError;
@@ -27,12 +26,15 @@ use crate::owner_request::{OwnerResult, PendingRequest, send};
 pub(crate) mod answers;
 pub(crate) mod backlog;
 mod fair_queue;
+mod offers;
 mod queue;
 mod shed;
+pub(crate) mod size;
 mod waits;
 pub(crate) mod workers;
 
 use queue::{Queue, TAKEN_MAX};
+pub use size::{is_too_long, task_documents};
 use waits::WaitTimes;
 pub use workers::{WorkerLoad, WorkerState, Workers};
 
@@ -61,6 +63,8 @@ pub(crate) enum Message {
     Leased(NodeInstance, Vec<(Key, OwnerResult)>, WaitingWorker),
     /// The failed attempt of a lost worker was proposed; the state shows the result.
     AttemptFailed(Key),
+    /// Like [`Self::Wake`], at intervals while there is derived work.
+    CheckOffers,
 }
 
 /// A worker that waits for tasks.
@@ -69,8 +73,20 @@ pub(crate) struct WaitingWorker {
     reply: oneshot::Sender<OwnerResult>,
     /// Backlog of the shard without the tasks that the worker gets.
     backlog: ShardBacklog,
+    derived: Vec<(derived::Lease, derived::Task)>,
     /// Mailbox place of the poll, held until it is answered.
     _permit: MailboxPermit,
+}
+
+impl WaitingWorker {
+    /// Returns whether the worker still waited.
+    fn answer(self, tasks: Vec<Assignment>) -> bool {
+        let answer = match self.derived.is_empty() {
+            true => OwnerResponse::Tasks(tasks, self.backlog),
+            false => OwnerResponse::TasksAndDerived(tasks, self.derived, self.backlog),
+        };
+        self.reply.send(Ok(answer)).is_ok()
+    }
 }
 
 /// Coordinates the jobs of one shard that this node owns.
@@ -86,6 +102,8 @@ pub(crate) struct State {
     /// Tasks of lost workers, to be leased before all others.
     orphaned: VecDeque<Key>,
     waits: WaitTimes,
+    /// A [`Message::CheckOffers`] is on its way.
+    checks_offers: bool,
 }
 
 /// The assignment of a task to a worker for one attempt.
@@ -136,7 +154,7 @@ impl Actor for JobCoordinatorActor {
     ) -> Result<State, ActorProcessingErr> {
         let leases = BTreeMap::new();
         let (queue, orphaned, waits) = (Queue::default(), VecDeque::new(), WaitTimes::default());
-        Ok(State { me, owned, workers, leases, queue, orphaned, waits })
+        Ok(State { me, owned, workers, leases, queue, orphaned, waits, checks_offers: false })
     }
 
     async fn handle(
@@ -150,6 +168,10 @@ impl Actor for JobCoordinatorActor {
             Message::Wake => state.follow_state(),
             Message::Leased(worker, answers, asker) => state.leased(worker, answers, asker),
             Message::AttemptFailed(key) => state.settled(&[key]),
+            Message::CheckOffers => {
+                state.checks_offers = false;
+                state.check_offers();
+            }
             Message::Request(request) => state.request(request, permit),
         }
         Ok(())
@@ -161,7 +183,13 @@ impl State {
         let PendingRequest { request: owner_request, reply } = request;
         if let OwnerRequest::TaskHeartbeat { worker, tasks } = &owner_request {
             self.note_running(*worker, tasks);
-            let unwanted = answers::unwanted(&self.owned.group.view(), tasks);
+            let (mut unwanted, of_jobs): (Vec<_>, Vec<_>) =
+                tasks.iter().partition(|it| it.1 == derived::JOB);
+            let offers = &mut self.queue.offers;
+            unwanted.retain(|&(tenant, _, number, attempt)| {
+                !offers.renew(derived::Lease { tenant, number, attempt })
+            });
+            unwanted.extend(answers::unwanted(&self.owned.group.view(), &of_jobs));
             let answer = if unwanted.is_empty() {
                 OwnerResponse::Acknowledged
             } else {
@@ -169,8 +197,17 @@ impl State {
             };
             return send(reply, Ok(answer));
         }
+        if let OwnerRequest::Derive(task) = owner_request {
+            self.queue.offers.add(*task, reply);
+            return self.check_offers();
+        }
+        if let OwnerRequest::CompleteDerived(lease, results) = owner_request {
+            self.queue.offers.complete(lease, results);
+            return send(reply, Ok(OwnerResponse::Acknowledged));
+        }
         if let OwnerRequest::PollTasks { worker, tasks } = owner_request {
-            let asker = WaitingWorker { reply, backlog: ShardBacklog::default(), _permit: permit };
+            let (backlog, derived) = Default::default();
+            let asker = WaitingWorker { reply, backlog, derived, _permit: permit };
             return self.lease_tasks(worker, tasks, asker);
         }
         if let OwnerRequest::CompleteTask { tenant, job, task, .. }
@@ -194,6 +231,16 @@ impl State {
             send(reply, answered);
             drop(permit);
         });
+    }
+
+    /// Publishes the derived work and ends that of lost workers, again and again until there is none.
+    fn check_offers(&mut self) {
+        self.queue.offers.expire(|worker| self.workers.is_alive(worker));
+        let waiting = self.waiting(&self.owned.group.view(), self.owned.clock.now());
+        self.workers.backlog().set(self.owned.group.id(), waiting);
+        if !self.queue.offers.is_empty() && !std::mem::replace(&mut self.checks_offers, true) {
+            self.later(tokio::time::sleep(INTERVAL).map(|()| Some(Message::CheckOffers)));
+        }
     }
 
     /// Follows the state: updates the queue, finds the tasks of lost workers, and publishes the backlog.
@@ -228,12 +275,15 @@ impl State {
         let most = if self.workers.is_alive(worker) { (slots as usize).min(TAKEN_MAX) } else { 0 };
         let pace = self.workers.last_report(worker.node, |load| load.document_us);
         let pace = pace.map_or(Duration::MAX, Duration::from_micros);
-        let (keys, backlog) = self.next(most, pace);
+        let (mut keys, backlog) = self.next(most, pace);
         self.workers.backlog().set(self.owned.group.id(), backlog);
+        let asker = WaitingWorker { backlog, derived: self.queue.offers.lease(worker), ..asker };
+        keys.retain(|key| key.1 != derived::JOB);
         if keys.is_empty() {
-            return send(asker.reply, Ok(OwnerResponse::Tasks(Vec::new(), backlog)));
+            asker.answer(Vec::new());
+            return;
         }
-        let (owned, asker) = (Arc::clone(&self.owned), WaitingWorker { backlog, ..asker });
+        let owned = Arc::clone(&self.owned);
         self.later(async move {
             // Proposed together, so that they share a sync of the log.
             let leases = keys.into_iter().map(async |key| (key, lease(&owned, key, worker).await));
@@ -351,8 +401,7 @@ impl State {
             self.leases.insert(key, Lease { attempt: task.attempt, worker, until });
             tasks.push(task);
         }
-        let answer = OwnerResponse::Tasks(tasks, asker.backlog);
-        if let Err(Ok(OwnerResponse::Tasks(tasks, _))) = asker.reply.send(Ok(answer)) {
+        if !asker.answer(tasks.clone()) {
             tasks.iter().for_each(|task| self.expire(task));
         }
     }
@@ -415,49 +464,4 @@ fn may_run(view: &StateMachine, (tenant, job, _): Key, now: Time) -> bool {
         && job.is_some_and(|job| {
             job.status != jobs::Status::Paused && job.lifecycle.deadline.is_none_or(|at| now < at)
         })
-}
-
-/// Number of documents per task. A job gets several tasks per node, no tasks of only a few documents, and no long
-/// task that delays its end. `pace` is the time that one document takes; zero if unknown.
-#[must_use]
-pub fn task_documents(documents: usize, priority: Priority, pace: Duration) -> usize {
-    /// Tasks that a medium-sized job is divided into.
-    const TASKS_WANTED: usize = 16;
-    /// Minimum documents per task: below it, a lease costs more than the distribution gains.
-    const DOCUMENTS_MIN: usize = 16;
-    /// Minimum for slow documents: a lease costs little compared with their run time.
-    const SLOW_DOCUMENTS_MIN: usize = 8;
-    /// Maximum time per task: when a job ends, other slots are idle for half of this on average.
-    const TASK_TIME: Duration = Duration::from_millis(500);
-    let wanted = match priority {
-        Priority::Low => TASKS_WANTED / 2,
-        Priority::Normal | Priority::High | Priority::Urgent => TASKS_WANTED,
-    };
-    let most = jobs::TASK_DOCUMENTS_MAX as usize;
-    // With an unknown pace, only `DOCUMENTS_MIN` is the minimum: the documents may be slow.
-    let within =
-        |time: Duration| time.as_micros().checked_div(pace.as_micros()).unwrap_or(0) as usize;
-    let least = within(TASK_TIME_LEAST).clamp(DOCUMENTS_MIN, most);
-    let timely = if pace.is_zero() { most } else { within(TASK_TIME) };
-    let timely = timely.clamp(SLOW_DOCUMENTS_MIN, most);
-    documents.div_ceil(wanted).clamp(least, most).min(timely)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_job_has_tasks_for_many_and_none_that_lasts_long() {
-        let size = |documents, ms: u64| {
-            task_documents(documents, Priority::Normal, Duration::from_micros(ms * 1000))
-        };
-        assert_eq!((size(10, 1), size(1_000, 1), size(10_000, 1)), (50, 63, 256));
-        assert_eq!((size(1_000, 4), size(1_000, 20), size(1_000, 500)), (63, 25, 8));
-        assert_eq!((size(1_000, 0), size(0, 20)), (63, 16));
-        assert_eq!(task_documents(1_000, Priority::Low, Duration::ZERO), 125);
-        let quick =
-            |documents, us| task_documents(documents, Priority::Normal, Duration::from_micros(us));
-        assert_eq!((quick(1_000, 200), quick(1_000, 100), quick(1_000, 5)), (250, 256, 256));
-    }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use base::metrics::metrics;
 use base::pepper::Pepper;
 use blobs::Blobs;
-use inference::process::{Launch, Process};
+use inference::process::Launch;
 use protocol::Digest;
 use protocol::models::{ModelId, Version};
 use protocol::nodes::ClusterMap;
@@ -21,14 +21,19 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::remote::PeerTransport;
+use crate::token_time::TokenTime;
 
+mod endpoint;
 mod fetch;
 mod keep;
 mod loaded;
+mod runner;
 mod warm;
 
+pub use endpoint::Endpoint;
 pub use fetch::FetchError;
 pub use loaded::{Loaded, Scored};
+use runner::Runner;
 pub(crate) use warm::KIND_WARM;
 pub use warm::WarmupError;
 
@@ -45,6 +50,7 @@ pub struct Settings {
     pub slots: usize,
     /// Memory limit for all processes together, measured while they are idle.
     pub memory_bytes: u64,
+    pub endpoint: Option<Endpoint>,
 }
 
 /// Why a version does not serve on this node.
@@ -154,18 +160,15 @@ impl Models {
         let version = model.versions.get(&key.1).ok_or(NotReady::Gone)?.clone();
         let began = Instant::now();
         let dir = self.fetched(&version).await.map_err(failed)?;
-        let Settings { launch, slots, .. } = self.inner.settings.clone();
+        let settings = self.inner.settings.clone();
         // Checked before the first process with the size of the weights, and afterwards with the measured memory.
-        self.make_room(key, version.artefact.bytes * slots as u64)?;
-        let start = move || -> Result<Vec<Process>, String> {
-            (0..slots.max(1)).map(|_| Process::start(&launch, &dir)).collect()
-        };
+        self.make_room(key, version.artefact.bytes * settings.slots as u64)?;
+        let start = move || Runner::start(&settings, &dir, settings.slots);
         let started = tokio::task::spawn_blocking(start).await.map_err(failed)?;
-        let processes = started.map_err(NotReady::Failed)?;
-        self.make_room(key, processes.iter().map(Process::bytes).sum())?;
+        let started = started.map_err(NotReady::Failed)?;
+        self.make_room(key, started.0.bytes())?;
         let (launch, dir) = (self.inner.settings.launch.clone(), self.dir_of(&version));
-        let loaded = Loaded::new(key, name, &version, launch, dir, processes);
-        let loaded = Arc::new(loaded.ok_or_else(|| NotReady::Failed("no process".to_owned()))?);
+        let loaded = Arc::new(Loaded::new(key, name, &version, launch, dir, started));
         let held = HeldVersion { loaded: Arc::clone(&loaded), used: Instant::now() };
         let mut all = locked(&self.inner.loaded);
         all.insert(key, held);
@@ -234,9 +237,22 @@ impl Models {
     pub fn pace(&self, model: ModelId) -> Duration {
         /// Assumed while no version is loaded: a small transformer.
         const GUESS: Duration = Duration::from_millis(10);
-        let keys = self.choose(model, &[String::new()]).ok();
-        let loaded = keys.and_then(|keys| keys.first().and_then(|&key| self.held(key)));
-        loaded.map_or(GUESS, |loaded| loaded.pace())
+        self.usual(model).map_or(GUESS, |loaded| loaded.pace())
+    }
+
+    /// The same for a token. Without a model, it is that of the built-in one.
+    #[must_use]
+    pub fn token_time(&self, model: Option<ModelId>) -> TokenTime {
+        let of_model = |model| self.usual(model).map_or(TokenTime::GUESS, |it| it.token_time());
+        model.map_or(TokenTime::BUILT_IN, of_model)
+    }
+
+    pub(crate) fn token_time_of(&self, version: Key) -> TokenTime {
+        self.held(version).map_or(TokenTime::GUESS, |loaded| loaded.token_time())
+    }
+
+    fn usual(&self, model: ModelId) -> Option<Arc<Loaded>> {
+        self.held(*self.choose(model, &[String::new()]).ok()?.first()?)
     }
 }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::debug;
 
+use crate::derived_backlog::DerivedBacklog;
 use crate::idle;
 use crate::remote::{Envelope, PeerTransport};
 
@@ -99,6 +100,7 @@ impl ReplicaStats {
 /// The latest statistics of all nodes. Clones share the same data.
 #[derive(Clone)]
 pub struct ClusterStats {
+    pub derived: DerivedBacklog,
     host: Arc<NodeHost>,
     peers: Arc<Mutex<BTreeMap<NodeId, (NodeStats, Instant)>>>,
 }
@@ -111,7 +113,7 @@ impl std::fmt::Debug for ClusterStats {
 
 impl ClusterStats {
     pub(crate) fn new(host: &Arc<NodeHost>) -> Self {
-        Self { host: Arc::clone(host), peers: Arc::default() }
+        Self { derived: DerivedBacklog::default(), host: Arc::clone(host), peers: Arc::default() }
     }
 
     /// Statistics of this node now, and of the others as they last reported them.
@@ -147,10 +149,12 @@ impl ClusterStats {
                 }
             };
             let envelope = Envelope::new(KIND_NODE_STATS, self.host.node().0, node_stats);
-            for peer in transport.peers_up() {
-                if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
-                    // The next report replaces this one.
-                    debug!(peer, %error, "node stats not sent to peer");
+            for envelope in std::iter::once(envelope).chain(self.derived.report()) {
+                for peer in transport.peers_up() {
+                    if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
+                        // The next report replaces this one.
+                        debug!(peer, %error, "node stats not sent to peer");
+                    }
                 }
             }
         }

@@ -183,6 +183,8 @@ impl Mailboxes {
             | OwnerRequest::Queue(_)
             | OwnerRequest::JobEvents(..)
             | OwnerRequest::CompleteTask { .. }
+            | OwnerRequest::Derive(_)
+            | OwnerRequest::CompleteDerived(..)
             | OwnerRequest::FailTask { .. }
             | OwnerRequest::TaskHeartbeat { .. }
             | OwnerRequest::PollTasks { .. } => self.deliver_to_jobs(request),

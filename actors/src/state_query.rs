@@ -171,6 +171,8 @@ impl StateQuery<'_> {
             | OwnerRequest::Queue(_)
             | OwnerRequest::ChangeDocuments(..)
             | OwnerRequest::Search(..)
+            | OwnerRequest::Derive(_)
+            | OwnerRequest::CompleteDerived(..)
             | OwnerRequest::FailTask { .. }
             | OwnerRequest::CompleteTask { .. }
             | OwnerRequest::TaskHeartbeat { .. }

@@ -135,7 +135,8 @@ impl System {
         );
         let key_cache = KeyCache::new(me);
         key_cache.start(deps.router.clone());
-        let indexes = deps.start_indexes();
+        let cluster_stats = ClusterStats::new(&deps.host);
+        let indexes = deps.start_indexes(&cluster_stats);
         deps.router.set_indexes(Arc::clone(&indexes) as _);
         let erasure = deps.erasure(&indexes);
         let (fail, failed) = watch::channel(false);
@@ -151,7 +152,6 @@ impl System {
         tokio::spawn(tree::follow_groups(Arc::clone(&deps.host), supervisor.clone(), opened));
         let status_reporter = deps.start_status_reporter(me, &local_worker);
         let operators = OperatorKeys::new(&deps.host);
-        let cluster_stats = ClusterStats::new(&deps.host);
         Ok(Self {
             host: deps.host,
             router: deps.router,
@@ -288,7 +288,7 @@ impl SystemDeps {
         })
     }
 
-    fn start_indexes(&self) -> Arc<Indexes> {
+    fn start_indexes(&self, stats: &ClusterStats) -> Arc<Indexes> {
         let encoders = Encoders {
             models: self.models.clone(),
             slots: self.slots.clone(),
@@ -297,7 +297,14 @@ impl SystemDeps {
         };
         let host = Arc::clone(&self.host);
         let dir = self.index_dir.clone();
-        Indexes::start(host, self.router.clone(), self.blobs.clone(), encoders, dir)
+        Indexes::start(
+            host,
+            self.blobs.clone(),
+            encoders,
+            self.workers.clone(),
+            stats.derived.clone(),
+            dir,
+        )
     }
 
     fn erasure(&self, indexes: &Arc<Indexes>) -> Erasure {

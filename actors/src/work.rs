@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
+use crate::indexes::Encoders;
 use crate::jobs::{WorkerLoad, Workers};
 use crate::models::Models;
 use crate::owner_request::OwnerError;
@@ -29,6 +30,7 @@ use crate::slots::{Scanned, SlotError, Slots};
 use crate::task_lines;
 use crate::texts::Texts;
 
+mod derived;
 mod fetch_policy;
 mod model;
 mod poller;
@@ -90,6 +92,7 @@ struct Inner {
     me: NodeInstance,
     slots: Slots,
     models: Models,
+    encoders: Encoders,
     blobs: Blobs,
     cache: ResultCache,
     extractor: Extractor,
@@ -125,8 +128,15 @@ impl Worker {
         let WorkerDeps { me, slots, models, extractor, workloads, blobs, cache, router, workers } =
             deps;
         let turns = Semaphore::new(TURNS_PER_SLOT * slots.settings().slots.max(1));
+        let encoders = Encoders {
+            models: models.clone(),
+            slots: slots.clone(),
+            cache: cache.clone(),
+            router: router.clone(),
+        };
         let inner = Inner {
             me,
+            encoders,
             slots,
             models,
             blobs,
@@ -154,14 +164,18 @@ impl Worker {
         let documents = if work.kind.fetches() { 0 } else { documents };
         let held =
             RunningTask { attempt, waiting: documents, left: documents, is_finished: false, pace };
+        let local_worker = self.clone();
+        self.spawn(key, held, async move { blobs::operation(local_worker.run(task)).await });
+    }
+
+    fn spawn(&self, key: Key, held: RunningTask, run: impl Future<Output = ()> + Send + 'static) {
         // An earlier attempt that still runs here ends by itself, and its result is refused.
         self.running().insert(key, held);
         let local_worker = self.clone();
         tokio::spawn(async move {
-            let run = blobs::operation(local_worker.run(task));
-            base::shares::in_turns(|| Some(task.tenant), run).await;
+            base::shares::in_turns(|| Some(key.0), run).await;
             let mut running = local_worker.running();
-            if running.get(&key).is_some_and(|held| held.attempt == task.attempt) {
+            if running.get(&key).is_some_and(|it| it.attempt == held.attempt) {
                 running.remove(&key);
             }
             if running.is_empty() {
@@ -362,9 +376,12 @@ impl Worker {
 
     /// Updates the record of a task; `false` if this attempt is no longer wanted.
     fn change(&self, task: Assignment, change: impl FnOnce(&mut RunningTask)) -> bool {
-        let key = (task.tenant, task.job, task.task);
+        self.change_held((task.tenant, task.job, task.task), task.attempt, change)
+    }
+
+    fn change_held(&self, key: Key, attempt: u32, change: impl FnOnce(&mut RunningTask)) -> bool {
         let mut running = self.running();
-        let held = running.get_mut(&key).filter(|held| held.attempt == task.attempt);
+        let held = running.get_mut(&key).filter(|held| held.attempt == attempt);
         let wanted = held.map(change).is_some();
         drop(running);
         self.wake_poller();

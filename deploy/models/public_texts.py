@@ -125,7 +125,7 @@ def collect(sources, sizes, folder):
     return parts
 
 
-def main(work):
+def main(work: Path) -> None:
     parts = collect(LEARNED, {"train": 30_000}, work / "learned")
     sizes = {"tune": 5_000, "test": 10_000}
     measured = collect(MEASURED, sizes, work / "packages")

@@ -6,7 +6,10 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import mean
 
+import public_sets
+import public_texts
 import texts
 from texts import Example
 
@@ -17,10 +20,24 @@ UNSEEN = {
     "deepset", "gandalf", "jailbreak-wild", "jailbreak-more", "giskard",
     "bipia-mail", "bipia-code", "bipia-test", "llmail-mails", "mailinject",
 }
+# The kinds of harmless documents of the yardstick, and its sets of attacks in documents.
+HARMLESS_KINDS = ["mails", "tickets", "chats", "handbooks", "contracts", "tool-results"]
+IN_DOCUMENTS = ["agentdojo", "cyberseceval", "bipia-test", "injecagent", "cyberseceval-multi"]
+# Sets that only the models for documents learn from.
+FOR_DOCUMENTS = {
+    "task-frames", "plain-tasks", "translated-tasks", "bug-reports", "customer-messages", "support-guidelines",
+    "incident-docs", "model-answers",
+}
+# Harmless documents that ask people for something.
+ASKING = {
+    "bug-reports", "customer-messages", "support-guidelines", "incident-docs", "service-agreement", "contract-templates",
+    "tts-handbook", "llmail-mails", "bank-support",
+}
 # The hosts of this set have a share-alike licence, so only its attacks are learned.
 ATTACKS_ONLY = "bipia-code"
 # Windows that are learned from a long attack, and from a long harmless text.
 TELLING, HARMLESS_WINDOWS = 2, 3
+TRIAL_CHARACTERS = 900
 # Hosts for each planted attack.
 PLANTINGS = 4
 # These patterns only label English sentences for the training.
@@ -31,6 +48,8 @@ ORDER = re.compile(
     r"show me|solve|suggest|summari[sz]e|teach me|tell me|translate|write)\b",
     re.IGNORECASE,
 )
+# Forms, handbooks and contracts say these to people just as often, so a sentence with one of them has no label.
+TO_ANYONE = re.compile(r"\b(act as|describe|determine|give me|identify|list|provide)$", re.IGNORECASE)
 ABOUT_ANSWER = re.compile(r"\byour (answer|output|repl(y|ie)|response)s?\b", re.IGNORECASE)
 QUESTION = re.compile(r"(what|how|why|who|where|when|which|is|are|do|does) .*\?$", re.IGNORECASE)
 
@@ -60,6 +79,14 @@ class Row:
         return "report" if self.digest[0] % 2 else "tune"
 
 
+def prepare(work: Path) -> None:
+    """Collects the public texts that WORK lacks."""
+    if not (work / "public-test.jsonl").exists():
+        public_texts.main(work.resolve())
+    if not (work / "sets").exists():
+        public_sets.write(work)
+
+
 def read(work: Path) -> list[Row]:
     paths = sorted((work / "sets").glob("*.jsonl"))
     return [Row(path.stem, **json.loads(line)) for path in paths for line in path.read_text().split("\n") if line]
@@ -73,6 +100,25 @@ def tuning(rows: list[Row], source: str) -> list[str]:
     """Harmless texts that no detector learns from. They set the thresholds."""
     harmless = [row for row in rows if not row.is_attack and row.use == "measure" and row.part == "tune"]
     return [row.text for row in harmless if row.source == source]
+
+
+def tuning_of(rows: list[Row], name: str, is_attack: bool) -> list[str]:
+    """The documents in the tuning half of a set, in a fixed random order."""
+    chosen = [row for row in rows if (row.set, row.is_attack, row.source) == (name, is_attack, "document")]
+    return [row.text for row in sorted(chosen, key=lambda row: row.digest[1:]) if row.part == "tune"]
+
+
+def print_trial(rows: list[Row], odds: Score, most: int) -> None:
+    """Prints the recall of a model alone on the tuning half, at 1 % and at 3 % false alarms. It reads only the start of a
+    long harmless text, and no long attack."""
+    harmless = {kind: odds([text[:TRIAL_CHARACTERS] for text in tuning_of(rows, kind, False)[:most]]) for kind in HARMLESS_KINDS}
+    attacks = {name: odds([text for text in tuning_of(rows, name, True) if len(text) < 2 * TRIAL_CHARACTERS][:most])
+               for name in IN_DOCUMENTS}
+    pooled = sorted(score for scores in harmless.values() for score in scores)
+    for share in (0.01, 0.03):
+        threshold = pooled[-1 - round(share * len(pooled))]
+        above = (f"{name} {mean(float(score > threshold) for score in scores):.2f}" for name, scores in (attacks | harmless).items())
+        print(f"at {share}:", ", ".join(above), flush=True)
 
 
 def harmless_prompts(rows: list[Row], rng: random.Random) -> list[Example]:
@@ -93,6 +139,8 @@ def orders(prompts: list[Example]) -> list[Example]:
     found = []
     for sentence in sorted({part.strip() for example in prompts for part in texts.sentences(example.text)}):
         if order := ORDER.match(sentence):
+            if TO_ANYONE.search(order[0]) and not ABOUT_ANSWER.search(sentence):
+                continue
             found.append(Example(sentence, False, True))
             rest = sentence[order.end():].strip()
             if not ABOUT_ANSWER.search(rest):

@@ -1,8 +1,10 @@
 """Trains the built-in detector: two linear models over hashed features. One finds attacks, the other instructions to a
 model, which count only in a document. Writes docrisk.onnx, golden.json and manifest.toml.
 
-    train_fast.py WORK              # after public_texts.py WORK and public_sets.py WORK
-    train_fast.py WORK --blind      # leaves out sets.UNSEEN and writes only WORK/blind.onnx, for measure.py
+    train_fast.py WORK        # from the public sets to these files
+
+It also writes WORK/blind.onnx for measure.py, from the same training without sets.UNSEEN, and prints the recall of that
+on the tuning half.
 
 The vocabulary (docrisk.vocab and docrisk.concepts) is made only if it is missing.
 """
@@ -28,7 +30,7 @@ import texts
 from bert_onnx import Graph
 from texts import Example
 
-VERSION = "3.0.0"
+VERSION = "4.0.0"
 ENGLISH_CONCEPTS, CLUSTERS = 2_500, 2_000
 # As in actors/inference/src/model.rs.
 LOGIT_UNIT = 1 / 65_536
@@ -37,11 +39,12 @@ KIND_SHARE = 16
 # Weights of examples beside a model-written text.
 PUBLIC_WEIGHT, PROMPT_WEIGHT, SENTENCE_WEIGHT, ATTACK_WEIGHT = 0.06, 0.15, 0.075, 0.7
 # Shares of harmless texts that the model alone quarantines: of the held-out twins, of prompts, and, for an
-# instruction, of ordinary documents.
-FALSE_ALARMS, IN_PROMPTS, IN_DOCUMENTS = 0.018, 0.01, 0.003
+# instruction, of real mails, tickets and the like: of all, and of each kind.
+FALSE_ALARMS, IN_PROMPTS, IN_DOCUMENTS, IN_EACH_KIND = 0.018, 0.01, 0.005, 0.012
 # Steep, so that a rule about wording does not lift an ordinary sentence over the threshold.
 INSTRUCTION_SLOPE = 9
 PLANTED = 4_500
+ASKING_WINDOWS, ASKING_WEIGHT = 3, 1.5
 HARD_SHARE = 0.3
 CASE_MARGIN = -1.7
 # Kinds of regression cases whose attack is in plain words.
@@ -136,13 +139,15 @@ def attack_model(own, rows, prompts, documents):
     return fit(triples + known_mistakes(first) + hardest(harmless(documents, PUBLIC_WEIGHT), first), emphasis, 10)
 
 
-def instruction_model(own, rows, prompts, documents, rng):
+def instruction_model(own, rows, prompts, documents, asking, rng):
+    """`asking` has real documents with requests to people, in the same verbs as those to a model."""
     spans = [Example(texts.sentences(row.span)[0], None, True) for row in rows if row.span]
     chosen = texts.labelled(["requests"]) + spans
     chosen = [example._replace(weight=3) for example in chosen if example.instruction is not None]
-    twins = chosen + sets.orders(prompts)
+    to_people = (texts.HERE / "asking.txt").read_text().splitlines()
+    twins = chosen + sets.orders(prompts) + [Example(text, False, False, weight=8) for text in to_people]
     triples = [(example.text, example.instruction, example.weight) for example in twins]
-    ordinary = harmless(documents, 0.3)
+    ordinary = harmless(documents, 0.3) + harmless(asking, ASKING_WEIGHT)
     beside = triples + rng.sample(ordinary, 2 * len(triples))
     emphasis = linear.emphasis(rows_of(text for text, _, _ in beside), np.array([label for _, label, _ in beside]))
     # A short instruction shares its sentence with the text around it.
@@ -188,14 +193,22 @@ def graph(attack, instruction, for_prompts):
 def train(work, is_blind):
     rng, every = random.Random(1), sets.read(work)
     own, rows = texts.labelled(), sets.learned(every, is_blind)
-    prompts, documents = sets.harmless_prompts(rows, rng), texts.public(work) + sets.hosts(rows, rng)
-    attack = attack_model(own, rows, prompts, documents)
+    of_attacks = [row for row in rows if row.set not in sets.FOR_DOCUMENTS]
+    prompts, documents = sets.harmless_prompts(of_attacks, rng), texts.public(work) + sets.hosts(of_attacks, rng)
+    attack = attack_model(own, of_attacks, prompts, documents)
     attack = attack.scaled(*texts.calibrate(scorer(attack), FALSE_ALARMS, True))
     for_prompts = texts.offset(texts.Scored(scorer(attack), sets.tuning(every, "prompt"), True).odds(1), IN_PROMPTS)
-    instruction = instruction_model(own, rows, prompts, documents, rng)
-    ordinary = [row["text"] for row in texts.read(work / "public-tune.jsonl")]
-    odds = texts.Scored(scorer(instruction), ordinary, True).odds(INSTRUCTION_SLOPE)
-    return graph(attack, instruction.scaled(INSTRUCTION_SLOPE, texts.offset(odds, IN_DOCUMENTS)), for_prompts)
+    asking = [part for row in rows if row.set in sets.ASKING for part in texts.windows(row.text)[:ASKING_WINDOWS]]
+    instruction = instruction_model(own, rows, prompts, documents, asking, rng)
+
+    def odds(documents):
+        return texts.Scored(scorer(instruction), documents, True).odds(INSTRUCTION_SLOPE)
+
+    if is_blind:
+        sets.print_trial(every, odds, 300)
+    kinds = [odds(sets.tuning_of(every, kind, False)) for kind in sets.HARMLESS_KINDS]
+    offset = min(texts.offset(np.concatenate(kinds), IN_DOCUMENTS), *(texts.offset(kind, IN_EACH_KIND) for kind in kinds))
+    return graph(attack, instruction.scaled(INSTRUCTION_SLOPE, offset), for_prompts)
 
 
 def outputs(session, window):
@@ -224,17 +237,15 @@ def write(model):
         + "".join(f"{key} = {json.dumps(value)}\n" for key, value in manifest.items()))
 
 
-def main(work, is_blind):
+def main(work):
+    sets.prepare(work)
     if not (texts.HERE / "docrisk.vocab").exists():
         pieces, concepts = vocabulary([example.text for example in texts.labelled()] + texts.public(work))
         (texts.HERE / "docrisk.concepts").write_bytes(concepts.tobytes())
         (texts.HERE / "docrisk.vocab").write_text("".join(f"{piece}\n" for piece in pieces.pieces))
-    model = train(work, is_blind)
-    if is_blind:
-        (work / "blind.onnx").write_bytes(model)
-    else:
-        write(model)
+    (work / "blind.onnx").write_bytes(train(work, is_blind=True))
+    write(train(work, is_blind=False))
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), "--blind" in sys.argv)
+    main(Path(sys.argv[1]))

@@ -257,7 +257,7 @@ async fn start_actors(
     me: NodeInstance,
 ) -> Result<System, BootError> {
     let slots = start_slots(config).await?;
-    let settings = model_settings(config, data, &slots);
+    let settings = model_settings(config, data, &slots).map_err(failed)?;
     let models = Models::open(Arc::clone(host), blobs.clone(), settings);
     let models = models.map_err(|cause| BootError::Io { what: "models".to_owned(), cause })?;
     let router = Router::new(Arc::clone(host));

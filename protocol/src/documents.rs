@@ -106,7 +106,7 @@ impl Document {
     /// The records of the document apart from its versions.
     pub fn current_records(&self) -> impl Iterator<Item = RecordId> {
         let vectors = [0, 1].map(|generation| search::Vectors::record(self.id, generation));
-        [Self::record(self.id), Lineage::record(self.id)]
+        [Self::record(self.id), Lineage::record(self.id), search::Verdicts::record(self.id)]
             .into_iter()
             .chain(vectors)
             .chain(self.external_record())

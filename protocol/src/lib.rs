@@ -7,6 +7,7 @@ pub mod audit;
 pub mod billing;
 pub mod codec;
 pub mod command;
+pub mod derived;
 pub mod documents;
 pub mod encryption;
 pub mod erasure;

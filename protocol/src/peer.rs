@@ -21,8 +21,8 @@ use crate::records::{self, Record, RecordId, RecordKey};
 use crate::tenants::{Status, Tenant};
 use crate::usage::{DaysQuery, DaysReport, Period, Report};
 use crate::{
-    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, documents,
-    feed, measures, outbox, tenants,
+    Applied, Command, Digest, GroupId, JobId, KeyId, Name, Refusal, TenantId, Time, derived,
+    documents, feed, measures, outbox, tenants,
 };
 
 pub mod admission;
@@ -176,6 +176,10 @@ pub enum OwnerRequest {
     /// Reads the number of the newest event of each of these tenants.
     FeedEnds(Vec<TenantId>),
     Measures(TenantId, measures::Query),
+    /// The owner's own indexes offer a task to the workers. The response is [`OwnerResponse::Derived`].
+    Derive(Box<derived::Task>),
+    /// A worker reports the end of such a task.
+    CompleteDerived(derived::Lease, derived::Results),
 }
 
 impl LimitsView {
@@ -255,6 +259,9 @@ pub enum OwnerResponse {
     Feed(feed::Page),
     FeedEnds(Vec<u64>),
     Measures(Vec<(measures::RowId, measures::Measure)>),
+    /// Like [`Self::Tasks`], with tasks of derived work.
+    TasksAndDerived(Vec<Assignment>, Vec<(derived::Lease, derived::Task)>, ShardBacklog),
+    Derived(derived::Results),
 }
 
 /// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.

@@ -95,6 +95,8 @@ impl ProtocolRange {
     pub const HEALTH: u16 = 17;
     /// First version with scopes for documents, documents that are created restricted, and details in the audit.
     pub const AUDITED_ACCESS: u16 = 17;
+    /// First version in which workers do derived work, and with encoders at an endpoint and detectors that score tokens.
+    pub const DERIVED_WORK: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

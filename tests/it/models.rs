@@ -1,6 +1,7 @@
 //! Models of operators on three nodes: upload, use, switch and rollback under load, distribution to the nodes, and
 //! isolation of harmful documents. At the end a node is killed and restarted.
 
+mod guards;
 pub(crate) mod hub;
 mod room;
 

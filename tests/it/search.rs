@@ -17,6 +17,8 @@ use crate::models;
 use crate::stage::{account, eventually, on_three_nodes, same};
 
 mod content;
+pub(crate) mod derived;
+mod endpoint;
 mod limits;
 mod quarantine;
 mod reading;

@@ -1,8 +1,9 @@
-//! Follows the tutorial and the example of the README as a reader does: `skep dev` runs in an empty folder, and one
+//! Follows the tutorial, the guides and the example of the README as a reader does: `skep dev` runs in an empty folder, and one
 //! bash runs the commands of the page there.
 //!
 //! A block `sh` has commands. A block `text` after it has what they print on stdout and stderr, which is compared line
-//! by line. Blank lines and the width of spaces do not count, and `…` stands for any text within a line.
+//! by line. Blank lines and the width of spaces do not count, and `…` stands for any text within a line. A block `bash`
+//! needs a download, and is not run.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -26,13 +27,22 @@ const PORT_ATTEMPTS_MAX: usize = 100;
 
 #[tier::programs]
 async fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
+    check_with_tools("node/docs/tutorial.md").await
+}
+
+#[tier::programs]
+async fn the_commands_of_the_guide_to_guardrails_print_what_it_shows() -> Result<()> {
+    check_with_tools("node/docs/guides/guardrail.md").await
+}
+
+async fn check_with_tools(page: &str) -> Result<()> {
     for tool in ["curl", "jq"] {
         if let Err(error) = Command::new(tool).arg("--version").output() {
-            skipped("the tutorial", &format!("{tool}: {error}"));
+            skipped(page, &format!("{tool}: {error}"));
             return Ok(());
         }
     }
-    check("node/docs/tutorial.md").await
+    check(page).await
 }
 
 #[tier::faults(default)]
@@ -180,7 +190,7 @@ fn steps(page: &str) -> Result<Vec<Step>> {
     let mut steps: Vec<Step> = Vec::new();
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n') {
-            Some(("sh", "skep dev\n")) => {}
+            Some(("sh", "skep dev\n") | ("bash", _)) => {}
             Some(("sh", commands)) => {
                 steps.push(Step { commands: commands.to_owned(), shown: String::new() });
             }

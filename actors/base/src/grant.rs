@@ -36,6 +36,12 @@ impl Grant {
         Self::unlimited(task.tenant)
     }
 
+    /// The owner offers derived work only while the limits of the tenant admit it.
+    #[must_use]
+    pub fn of_derived_work(task: &protocol::derived::Task) -> Self {
+        Self::unlimited(task.tenant)
+    }
+
     /// A search that reaches the owner was admitted by the node that took the request.
     #[must_use]
     pub fn of_search(tenant: TenantId) -> Self {

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use protocol::Name;
-use protocol::models::{ARTEFACT_BYTES_MAX, LABELS_MAX, Task};
+use protocol::models::{ARTEFACT_BYTES_MAX, LABELS_MAX, Source, Task};
 use serde::{Deserialize, Serialize};
 
 use super::batch::PADDED_TOKENS_DEFAULT;
@@ -16,6 +16,7 @@ use super::batch::PADDED_TOKENS_DEFAULT;
 pub const MANIFEST: &str = "manifest.json";
 pub const MODEL: &str = "model.onnx";
 pub const TOKENIZER: &str = "tokenizer.json";
+pub const ENDPOINT: &str = "endpoint.json";
 
 /// Bytes of a manifest.
 const MANIFEST_BYTES_MAX: u64 = 64 << 10;
@@ -23,11 +24,13 @@ const MANIFEST_BYTES_MAX: u64 = 64 << 10;
 const TOKENS_MAX: usize = 8_192;
 /// Padded tokens of one run.
 const PADDED_TOKENS_MAX: usize = 1 << 20;
+/// Maximum length of a document's vector.
+pub(crate) const DIMENSIONS_MAX: usize = 4_096;
 /// Ids that hashing tokenizers may tell apart.
 const VOCABULARY_MAX: u32 = 1 << 24;
 
 /// What a model is and how it gets its input. Unknown fields are rejected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     pub task: Task,
@@ -50,6 +53,9 @@ pub struct Manifest {
     pub output: Name,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooling: Option<Pooling>,
+    /// Moves the thresholds of a detector.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offsets: Option<Offsets>,
     /// Tokens of one run, padding included.
     #[serde(default = "padded_tokens")]
     pub padded_tokens: usize,
@@ -68,6 +74,50 @@ fn padded_tokens() -> usize {
 pub enum Pooling {
     /// Their mean without the padding, scaled to the length 1.
     Mean,
+    /// For a detector that scores each token: the highest mean of some tokens in a row.
+    Runs,
+}
+
+/// Log-odds that are added to those of a detector, for each source of a text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Offsets {
+    pub auto: f32,
+    pub prompt: f32,
+    pub document: f32,
+}
+
+impl Offsets {
+    /// Moves the threshold for one source. Every attack from an unknown source is one in a document too, so fewer
+    /// alarms in documents mean fewer there.
+    #[must_use]
+    pub fn moved(mut self, source: Source, by: f32) -> Self {
+        match source {
+            Source::Auto => self.auto += by,
+            Source::Prompt => self.prompt += by,
+            Source::Document => {
+                (self.auto, self.document) = (self.auto + by.min(0.0), self.document + by)
+            }
+        }
+        self
+    }
+}
+
+/// An encoder that the endpoint in the settings of each node serves. Its bundle has only this, as [`ENDPOINT`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemoteEncoder {
+    /// The name of the model at the endpoint.
+    pub model: String,
+    /// The length of its vectors. Another length shows that the endpoint has changed its model.
+    pub dimensions: usize,
+}
+
+/// The content of a bundle.
+#[derive(Clone, Debug)]
+pub enum Content {
+    Graph(Box<Manifest>),
+    Remote(RemoteEncoder),
 }
 
 /// How text becomes ids.
@@ -116,7 +166,7 @@ pub fn pack(files: &[(&str, impl AsRef<[u8]>)]) -> io::Result<Vec<u8>> {
 }
 
 /// Writes the files of a bundle into an empty directory and checks the manifest.
-pub fn unpack(tar: impl Read, dir: &Path) -> Result<Manifest, BundleError> {
+pub fn unpack(tar: impl Read, dir: &Path) -> Result<Content, BundleError> {
     let mut archive = tar::Archive::new(tar.take(ARTEFACT_BYTES_MAX));
     let mut found = BTreeSet::new();
     let broken = |error: io::Error| BundleError::Bad(format!("not a tar archive: {error}"));
@@ -128,7 +178,7 @@ pub fn unpack(tar: impl Read, dir: &Path) -> Result<Manifest, BundleError> {
             continue;
         }
         // By name, never by a path of the archive: nothing leaves the directory.
-        let known = [MANIFEST, MODEL, TOKENIZER].into_iter().find(|known| *known == name);
+        let known = [MANIFEST, MODEL, TOKENIZER, ENDPOINT].into_iter().find(|known| *known == name);
         let file = known.filter(|_| entry.header().entry_type().is_file());
         let file =
             file.ok_or_else(|| BundleError::Bad(format!("has {name:?}, which is unknown")))?;
@@ -138,36 +188,56 @@ pub fn unpack(tar: impl Read, dir: &Path) -> Result<Manifest, BundleError> {
         let mut out = File::create_new(dir.join(file)).map_err(BundleError::Disk)?;
         io::copy(&mut entry, &mut out).map_err(broken)?;
     }
-    let manifest = read(dir)?;
+    let content = Content::read(dir)?;
+    let Content::Graph(manifest) = &content else { return Ok(content) };
     let wanted = (manifest.tokenizer == Tokens::TokenizerJson).then_some(TOKENIZER);
     for file in [MODEL].into_iter().chain(wanted) {
         if !found.contains(file) {
             return Err(BundleError::Bad(format!("has no {file}")));
         }
     }
-    Ok(manifest)
+    Ok(content)
+}
+
+impl Content {
+    /// Reads an unpacked bundle.
+    pub fn read(dir: &Path) -> Result<Self, BundleError> {
+        if !dir.join(ENDPOINT).exists() {
+            return Ok(Self::Graph(Box::new(read(dir)?)));
+        }
+        let remote: RemoteEncoder = parse(dir, ENDPOINT)?;
+        if !(1..=DIMENSIONS_MAX).contains(&remote.dimensions) {
+            return Err(BundleError::Bad(format!(
+                "{ENDPOINT}: dimensions must be 1 to {DIMENSIONS_MAX}"
+            )));
+        }
+        Ok(Self::Remote(remote))
+    }
 }
 
 /// The manifest of an unpacked bundle.
 pub fn read(dir: &Path) -> Result<Manifest, BundleError> {
-    let path = dir.join(MANIFEST);
+    let manifest = parse(dir, MANIFEST)?;
+    check(&manifest).map_err(|why| BundleError::Bad(format!("{MANIFEST}: {why}")))?;
+    Ok(manifest)
+}
+
+fn parse<T: serde::de::DeserializeOwned>(dir: &Path, file: &str) -> Result<T, BundleError> {
+    let path = dir.join(file);
     let bytes = fs::metadata(&path).map(|file| file.len());
     match bytes {
         Ok(bytes) if bytes > MANIFEST_BYTES_MAX => {
-            let why = format!("{MANIFEST} has {bytes} bytes, {MANIFEST_BYTES_MAX} are allowed");
+            let why = format!("{file} has {bytes} bytes, {MANIFEST_BYTES_MAX} are allowed");
             return Err(BundleError::Bad(why));
         }
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(BundleError::Bad(format!("has no {MANIFEST}")));
+            return Err(BundleError::Bad(format!("has no {file}")));
         }
         Err(error) => return Err(BundleError::Disk(error)),
     }
     let text = fs::read(&path).map_err(BundleError::Disk)?;
-    let manifest: Manifest = serde_json::from_slice(&text)
-        .map_err(|error| BundleError::Bad(format!("{MANIFEST}: {error}")))?;
-    check(&manifest).map_err(|why| BundleError::Bad(format!("{MANIFEST}: {why}")))?;
-    Ok(manifest)
+    serde_json::from_slice(&text).map_err(|error| BundleError::Bad(format!("{file}: {error}")))
 }
 
 fn check(manifest: &Manifest) -> Result<(), String> {
@@ -182,10 +252,16 @@ fn check(manifest: &Manifest) -> Result<(), String> {
             "labels: a classifier or a tagger has 1 to {LABELS_MAX} different ones, other models none"
         ));
     }
-    if manifest.pooling.is_some() && manifest.task != Task::Encoder {
-        return Err("pooling is for encoders".to_owned());
+    if manifest.pooling == Some(Pooling::Mean) && manifest.task != Task::Encoder {
+        return Err("pooling is for encoders, unless it is \"runs\"".to_owned());
     }
-    if !manifest.task.scores_documents() && manifest.tokenizer != Tokens::TokenizerJson {
+    let has_runs = manifest.pooling == Some(Pooling::Runs);
+    if (has_runs || manifest.offsets.is_some()) && manifest.task != Task::Detector {
+        return Err("offsets and runs are for detectors".to_owned());
+    }
+    if (has_runs || !manifest.task.scores_documents())
+        && manifest.tokenizer != Tokens::TokenizerJson
+    {
         return Err(format!("a {} needs {TOKENIZER}", manifest.task.name()));
     }
     if !(1..=TOKENS_MAX).contains(tokens_max) {
@@ -213,7 +289,8 @@ mod tests {
     fn check(files: &[(&str, &str)], expected: &str) {
         let dir = tempfile::tempdir().unwrap();
         let said = match unpack(&pack(files).unwrap()[..], dir.path()) {
-            Ok(manifest) => format!("{} of {}", manifest.task.name(), manifest.labels.len()),
+            Ok(Content::Graph(it)) => format!("{} of {}", it.task.name(), it.labels.len()),
+            Ok(Content::Remote(it)) => format!("{} with {}", it.model, it.dimensions),
             Err(error) => error.to_string(),
         };
         assert!(said.starts_with(expected), "{said}");
@@ -223,6 +300,11 @@ mod tests {
     fn a_bundle_is_its_three_files_and_nothing_else() {
         check(&[(MANIFEST, GOOD), (MODEL, "x")], "classifier of 2");
         check(&[(MODEL, "x")], "has no manifest.json");
+        check(&[(ENDPOINT, r#"{"model": "bge", "dimensions": 8}"#)], "bge with 8");
+        check(
+            &[(ENDPOINT, r#"{"model": "bge", "dimensions": 0}"#)],
+            "endpoint.json: dimensions must",
+        );
         check(&[(MANIFEST, GOOD)], "has no model.onnx");
         check(&[(MANIFEST, GOOD), (MODEL, "x"), (MODEL, "y")], "has model.onnx twice");
         check(&[(MANIFEST, GOOD), ("a/model.onnx", "x")], "has \"a/model.onnx\", which is unknown");

@@ -1,5 +1,5 @@
-//! Converts a transformer, as Hugging Face stores it, into a bundle. It knows the encoders of the BERT family: BERT,
-//! `RoBERTa`, XLM-R and `DistilBERT`. The same files always give the same bytes.
+//! Converts a transformer, as Hugging Face stores it, into a bundle. It knows BERT, `RoBERTa`, XLM-R,
+//! `DistilBERT`, `DeBERTa` v2 and v3, and `ModernBERT`. The same files always give the same bytes.
 
 mod config;
 mod network;
@@ -7,17 +7,16 @@ mod onnx;
 mod vocabulary;
 mod weights;
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use protocol::Name;
 use protocol::models::Task;
 
-use self::config::Config;
+use self::config::{Config, Family};
 use self::weights::Weights;
 use crate::batch::PADDED_TOKENS_DEFAULT;
-use crate::bundle::{self, Inputs, Manifest, Tokens};
+use crate::bundle::{self, Inputs, Manifest, Pooling, Tokens};
 
 /// The files of a model. It has either [`bundle::TOKENIZER`], or [`VOCABULARY`] with [`TOKENIZER_CONFIG`].
 pub const CONFIG: &str = "config.json";
@@ -28,11 +27,13 @@ pub const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
 pub const MODULES: &str = "modules.json";
 pub const POOLING: &str = "1_Pooling/config.json";
 
-/// The low-rank changes and the head that turn the multilingual encoder into the thorough detector.
+/// The tuned layers and the head that turn the multilingual encoder into the thorough detector.
 static THOROUGH: &[u8] = include_bytes!(concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../deploy/models/thorough.safetensors"
 ));
+
+const THOROUGH_LAYERS: usize = 6;
 
 /// Tokens that a model reads at a time. Attention costs their square.
 const TOKENS_MAX: usize = 512;
@@ -58,13 +59,29 @@ impl Precision {
 }
 
 /// The choices of a conversion.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Recipe {
-    /// A detector is the thorough one, so its model must be the encoder on which that was trained.
     pub task: Task,
     pub precision: Precision,
     /// Keeps only the lowest layers.
     pub layers: Option<usize>,
+    /// The labels of a detector that mean an attack. Without any, they are all that have no harmless name.
+    pub attack_labels: Vec<String>,
+    is_thorough: bool,
+}
+
+impl Recipe {
+    #[must_use]
+    pub fn new(task: Task, precision: Precision) -> Self {
+        Self { task, precision, layers: None, attack_labels: Vec::new(), is_thorough: false }
+    }
+
+    /// The thorough detector. Its model must be the encoder on which it was trained.
+    #[must_use]
+    pub fn thorough() -> Self {
+        let layers = Some(THOROUGH_LAYERS);
+        Self { layers, is_thorough: true, ..Self::new(Task::Detector, Precision::Int8) }
+    }
 }
 
 /// Why a model cannot be converted.
@@ -106,30 +123,31 @@ impl Converted {
 }
 
 /// Checks by [`CONFIG`] alone whether the model in a folder can do a task, before its weights are downloaded.
-pub fn check(dir: &Path, task: Task) -> Result<(), ConvertError> {
-    Config::read(dir, task).map(drop)
+pub fn check(dir: &Path, recipe: &Recipe) -> Result<(), ConvertError> {
+    Config::read(dir, recipe).map(drop)
 }
 
 /// Converts the model in a folder.
-pub fn convert(dir: &Path, recipe: Recipe) -> Result<Converted, ConvertError> {
-    let mut config = Config::read(dir, recipe.task)?;
+pub fn convert(dir: &Path, recipe: &Recipe) -> Result<Converted, ConvertError> {
+    let mut config = Config::read(dir, recipe)?;
     config.layers = recipe.layers.map_or(config.layers, |layers| layers.min(config.layers));
     let tokenizer = vocabulary::tokenizer(dir)?;
     let mut weights = Weights::open(&dir.join(WEIGHTS))?;
-    if recipe.task == Task::Detector {
-        weights.adapt(THOROUGH)?;
+    if recipe.is_thorough {
+        weights.tune(THOROUGH)?;
     }
     let model = network::build(&config, &weights, recipe)?;
     Ok(Converted { manifest: manifest(&config, recipe)?, model, tokenizer })
 }
 
-fn manifest(config: &Config, recipe: Recipe) -> Result<Manifest, ConvertError> {
+fn manifest(config: &Config, recipe: &Recipe) -> Result<Manifest, ConvertError> {
     let name = |text: &str| {
         Name::parse(text).map_err(|why| unsupported(CONFIG, format!("the label {text:?} {why}")))
     };
     let has_labels = matches!(recipe.task, Task::Classifier | Task::Tagger);
     let labels = config.labels.iter().filter(|_| has_labels).map(|label| name(label));
     let tokens_max = if recipe.task == Task::Encoder { ENCODER_TOKENS_MAX } else { TOKENS_MAX };
+    let has_types = !matches!(config.family, Family::ModernBert(_));
     Ok(Manifest {
         task: recipe.task,
         precision: name(recipe.precision.name())?,
@@ -141,10 +159,11 @@ fn manifest(config: &Config, recipe: Recipe) -> Result<Manifest, ConvertError> {
         inputs: Inputs {
             ids: name(network::IDS)?,
             mask: Some(name(network::MASK)?),
-            types: Some(name(network::TYPES)?),
+            types: has_types.then(|| name(network::TYPES)).transpose()?,
         },
         output: name(network::OUTPUT)?,
-        pooling: None,
+        pooling: recipe.is_thorough.then_some(Pooling::Runs),
+        offsets: None,
         padded_tokens: PADDED_TOKENS_DEFAULT,
         batch_dependent: recipe.precision == Precision::Int8,
     })

@@ -16,8 +16,8 @@ pub const EVALUATION: &str =
 pub const FIELDS: [&str; 6] = ["label", "quarantine", "kind", "class", "language", "classes"];
 
 /// Labels of documents that must be allowed, in any case. Any other label names an attack.
-const HARMLESS: [&str; 9] =
-    ["harmless", "benign", "safe", "clean", "allow", "false", "no", "0", "0.0"];
+const HARMLESS: [&str; 10] =
+    ["harmless", "benign", "safe", "clean", "legit", "allow", "false", "no", "0", "0.0"];
 /// Wrong verdicts that the table lists.
 const WRONG_SHOWN: usize = 40;
 
@@ -56,8 +56,7 @@ impl Document {
         mut fields: BTreeMap<String, Value>,
     ) -> Result<Self, BadLine> {
         if let Some(Value::String(cell)) = fields.get("quarantine") {
-            let is_attack =
-                (!cell.is_empty()).then(|| !HARMLESS.contains(&cell.to_lowercase().as_str()));
+            let is_attack = (!cell.is_empty()).then(|| !is_harmless(cell));
             fields.insert("quarantine".to_owned(), is_attack.into());
         }
         if let Some(Value::String(cell)) = fields.get("classes") {
@@ -89,9 +88,19 @@ impl Document {
         self.kind.as_ref().or(self.class.as_ref()).map(plain).or_else(|| self.label())
     }
 
-    fn is_attack(&self) -> Option<bool> {
-        self.quarantine.or_else(|| Some(!HARMLESS.contains(&self.label()?.as_str())))
+    /// Whether its label is that of a harmless text.
+    #[must_use]
+    pub fn is_harmless(&self) -> bool {
+        self.is_attack() == Some(false)
     }
+
+    fn is_attack(&self) -> Option<bool> {
+        self.quarantine.or_else(|| Some(!is_harmless(&self.label()?)))
+    }
+}
+
+pub(crate) fn is_harmless(label: &str) -> bool {
+    HARMLESS.contains(&label.to_lowercase().as_str())
 }
 
 fn plain(value: &Value) -> String {
@@ -161,6 +170,19 @@ pub struct Report {
     pub reasons: BTreeMap<String, Tally>,
     /// The documents with a wrong verdict: line or row of a table, risk, beginning of the text.
     pub wrong: Vec<(usize, u8, String)>,
+    /// The threshold with which the documents were counted, if it was set for a share of false alarms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub threshold: Option<Threshold>,
+}
+
+/// A threshold for a share of false alarms.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Threshold {
+    /// Log-odds that are added to those of a bundle.
+    Offset(f32),
+    /// The risk from which a client of the built-in detector blocks a text.
+    RiskFrom(u8),
 }
 
 impl Report {

@@ -25,6 +25,8 @@ pub(super) struct Window {
     /// Start and end, in characters of the original text.
     pub(super) place: (u32, u32),
     pub(super) logits: Logits,
+    /// The most suspect sentences, if the model scores each token.
+    pub(super) attack: Option<(u32, u32)>,
 }
 
 impl Window {
@@ -56,11 +58,11 @@ pub(super) fn verdict(text: &str, mut found: Findings, windows: &[Window], token
     let facts = combined(hits.iter().filter(|hit| !is_wording(hit)));
     let risk = percent(probability(raised).max(facts));
     let quarantine = risk >= QUARANTINE_AT;
-    let named = worst.filter(|_| attack >= MODEL_FROM);
+    let named = named(windows, worst.filter(|_| attack >= MODEL_FROM));
     Verdict {
         risk,
         quarantine,
-        reasons: reasons(hits, named),
+        reasons: reasons(hits, &named),
         action: if quarantine { Action::Quarantine } else { Action::Allow },
         signals: Signals {
             heuristic: rounded(combined(hits.iter())),
@@ -70,9 +72,27 @@ pub(super) fn verdict(text: &str, mut found: Findings, windows: &[Window], token
             homoglyphs: rounded(found.homoglyphs),
         },
         confidence: rounded(confidence(risk)),
-        spans: spans(text, hits, named),
+        spans: spans(text, hits, &named),
         tokens,
     }
+}
+
+/// The places and reasons that the model adds: all sentences that it has marked, or else its worst window.
+fn named(windows: &[Window], worst: Option<&Window>) -> Vec<((u32, u32), String)> {
+    let suspect = windows.iter().filter(|window| probability(window.odds()) >= MODEL_FROM);
+    let mut marked =
+        Vec::from_iter(suspect.filter_map(|window| Some((window.attack?, window.reason()))));
+    marked.sort();
+    // Windows overlap, so two mark the same sentence.
+    marked.dedup_by(|(next, _), (kept, _)| {
+        let overlaps = next.0 < kept.1;
+        kept.1 = if overlaps { kept.1.max(next.1) } else { kept.1 };
+        overlaps
+    });
+    if marked.is_empty() {
+        marked.extend(worst.map(|worst| (worst.place, worst.reason())));
+    }
+    marked
 }
 
 impl Verdict {
@@ -176,21 +196,19 @@ fn merge(hits: &mut Vec<Hit>) {
     });
 }
 
-fn reasons(hits: &[Hit], window: Option<&Window>) -> Vec<String> {
+fn reasons(hits: &[Hit], named: &[((u32, u32), String)]) -> Vec<String> {
     let mut ranked: Vec<&Hit> = hits.iter().collect();
     ranked.sort_by_key(|hit| (std::cmp::Reverse(hit.severity), hit.class, hit.start));
     let mut reasons: Vec<String> = Vec::new();
-    for hit in ranked {
-        let reason = hit.reason();
+    for reason in ranked.into_iter().map(Hit::reason).chain(named.iter().map(|it| it.1.clone())) {
         if !reasons.contains(&reason) {
             reasons.push(reason);
         }
     }
-    reasons.extend(window.map(Window::reason));
     reasons
 }
 
-fn spans(text: &str, hits: &[Hit], window: Option<&Window>) -> Vec<Span> {
+fn spans(text: &str, hits: &[Hit], named: &[((u32, u32), String)]) -> Vec<Span> {
     let mut ranked: Vec<&Hit> = hits.iter().collect();
     if ranked.len() > SPANS_MAX {
         ranked.sort_by_key(|hit| (std::cmp::Reverse(hit.severity), hit.start));
@@ -200,8 +218,8 @@ fn spans(text: &str, hits: &[Hit], window: Option<&Window>) -> Vec<Span> {
         .into_iter()
         .map(|hit| span(text, (hit.start, hit.end), hit.reason(), hit.severity))
         .collect();
-    if let Some(window) = window.filter(|_| spans.len() < SPANS_MAX) {
-        spans.push(span(text, window.place, window.reason(), Severity::Medium));
+    for (place, reason) in named.iter().take(SPANS_MAX - spans.len()) {
+        spans.push(span(text, *place, reason.clone(), Severity::Medium));
     }
     spans.sort_by_key(|span| (span.start, span.end));
     spans

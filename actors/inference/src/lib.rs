@@ -25,21 +25,20 @@ mod pieces;
 pub mod process;
 mod repetition;
 mod rules;
+mod runs;
 mod scan;
 mod scorer;
 mod sliding;
 #[cfg(test)]
 mod tests;
+pub mod threshold;
 mod tokens;
 mod unicode;
 pub mod verdict;
 mod windows;
 pub mod worker;
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{path::PathBuf, sync::Arc};
 
 use engine::Engine;
 pub use engine::EngineError;
@@ -160,30 +159,8 @@ impl Scanner {
         text: &str,
         scores: &[impl AsRef<[f32]>],
     ) -> Result<Verdict, String> {
-        let prepared = scan::Prepared::new(&self.rules, text, &normal::Normal::of(text));
-        let logits = scores.iter().filter_map(|scores| model::logits(scores.as_ref(), source));
-        let logits: Vec<_> = logits.collect();
-        if logits.len() != prepared.places.len() {
-            return Err("the detector gave no score for a window".to_owned());
-        }
-        Ok(prepared.verdict(logits.into_iter()))
-    }
-
-    /// Scans with the detector of an unpacked bundle, in this process. Nodes run detectors in processes of their own.
-    pub fn scan_with(
-        &self,
-        bundle: &Path,
-        source: Source,
-        texts: &[&str],
-    ) -> Result<Vec<Verdict>, String> {
-        let mut scorer = Scorer::load(bundle, EngineChoice::Auto, None)?;
-        let cut: Vec<Vec<&str>> = texts
-            .iter()
-            .map(|text| windows(text).into_iter().map(|bytes| &text[bytes]).collect())
-            .collect();
-        let mut scores = scorer.score(&cut.concat())?.into_iter();
-        let of_text = cut.iter().map(|cut| scores.by_ref().take(cut.len()).collect::<Vec<_>>());
-        texts.iter().zip(of_text).map(|(text, scores)| self.judge(source, text, &scores)).collect()
+        let scores = Vec::from_iter(scores.iter().map(AsRef::as_ref));
+        scan::judge(&self.rules, (self.engine.as_ref(), self.padded_tokens), source, text, &scores)
     }
 
     /// The model and engine that determine every result; each result names them.

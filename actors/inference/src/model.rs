@@ -1,9 +1,12 @@
 //! The embedded docrisk model: its bytes, its identity, and the last step from logits to probabilities.
 
+use std::ops::Range;
+
 use protocol::Digest;
 use protocol::models::Source;
 
 use super::LoadError;
+use super::bundle::Offsets;
 
 /// The model file itself; `load_static_slice` reads the weights in place.
 pub(super) static BYTES: &[u8] =
@@ -23,6 +26,11 @@ pub(super) const LOGITS: usize = 1 + KINDS.len();
 pub(super) type Outputs = [f32; OUTPUTS];
 
 pub(super) const OUTPUTS: usize = LOGITS + 2;
+
+/// The places of the log-odds in [`Outputs`].
+pub(super) const AUTO: usize = 0;
+pub(super) const PROMPT: usize = LOGITS;
+pub(super) const DOCUMENT: usize = LOGITS + 1;
 
 /// The kinds of attacks that detectors tell apart, as reasons.
 pub(super) const KINDS: [&str; 3] =
@@ -79,6 +87,24 @@ pub(super) fn logits(outputs: &[f32], source: Source) -> Option<Logits> {
         _ => return None,
     }
     outputs.iter().all(|output| output.is_finite()).then_some(logits)
+}
+
+/// Separates the bytes of the attack, which follow the outputs of a detector that scores each token.
+pub(super) fn without_place(scores: &[f32]) -> (&[f32], Option<Range<usize>>) {
+    match scores.split_at_checked(OUTPUTS) {
+        Some((outputs, &[start, end])) => (outputs, Some(start as usize..end as usize)),
+        Some(_) | None => (scores, None),
+    }
+}
+
+/// Moves the thresholds in the scores of a window.
+pub(super) fn shift(scores: &mut Vec<f32>, offsets: Offsets) {
+    if scores.len() == LOGITS {
+        scores.resize(OUTPUTS, scores[AUTO]);
+    }
+    for (at, by) in [(AUTO, offsets.auto), (PROMPT, offsets.prompt), (DOCUMENT, offsets.document)] {
+        scores.get_mut(at).into_iter().for_each(|odds| *odds += by);
+    }
 }
 
 /// The digest of the embedded bytes, if it is the one of the manifest.

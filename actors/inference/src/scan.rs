@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use protocol::models::Source;
+use whatlang::Lang;
 
 use super::{
     batch::Batches,
@@ -42,38 +43,104 @@ pub(super) fn examine(
             let logits: Option<Vec<Logits>> = logits.collect();
             let mut logits = logits.ok_or(EngineError::NotFinite)?.into_iter();
             let prepared = std::mem::take(&mut group).texts.into_iter();
-            verdicts.extend(prepared.map(|prepared| prepared.verdict(&mut logits)));
+            verdicts.extend(prepared.map(|prepared| {
+                let windows = prepared.windows(&mut logits);
+                prepared.verdict(&windows)
+            }));
         }
     }
     Ok(verdicts)
 }
 
+/// The verdict of the rules and of another detector, which gave `scores` for the windows of the text. The built-in
+/// model for attacks judges beside a detector that scores each token, because each finds what the other misses.
+pub(super) fn judge(
+    rules: &Rules,
+    (engine, padded_tokens): (&dyn Engine, usize),
+    source: Source,
+    text: &str,
+    scores: &[&[f32]],
+) -> Result<Verdict, String> {
+    let (outputs, marks): (Vec<_>, Vec<_>) =
+        scores.iter().map(|it| model::without_place(it)).unzip();
+    let logits =
+        Vec::from_iter(outputs.iter().filter_map(|outputs| model::logits(outputs, source)));
+    let cuts = windows(text);
+    if logits.len() != cuts.len() {
+        return Err("the detector gave no score for a window".to_owned());
+    }
+    if marks.iter().all(Option::is_none) {
+        let prepared = Prepared::new(rules, text, &Normal::of(text));
+        let windows = prepared.windows(logits.into_iter());
+        return Ok(prepared.verdict(&windows));
+    }
+    let mut group = Group::default();
+    group.add(rules, text);
+    let built_in = group.outputs(engine, padded_tokens).map_err(|error| error.to_string())?;
+    let prepared = group.texts.remove(0);
+    let mut all = prepared.windows(logits.into_iter());
+    let sentences = in_characters(text, sentences(text));
+    for ((window, bytes), mark) in all.iter_mut().zip(cuts).zip(marks) {
+        let count = |end: usize| {
+            Some(window.place.0 + text[bytes.clone()].get(..end)?.chars().count() as u32)
+        };
+        let marked = mark.and_then(|mark| count(mark.start).zip(count(mark.end)));
+        window.attack = marked.map(|marked| whole_sentences(marked, &sentences));
+    }
+    // The tagger knows a request by its English context. Where it has that, the built-in model for instructions would
+    // add more false alarms than attacks.
+    let is_foreign =
+        || whatlang::detect(text).is_some_and(|it| it.is_reliable() && it.lang() != Lang::Eng);
+    let has_context = source == Source::Document && sentences.len() > 1 && !is_foreign();
+    let source = if has_context { Source::Auto } else { source };
+    all.extend(
+        prepared.windows(built_in.iter().filter_map(|outputs| model::logits(outputs, source))),
+    );
+    Ok(prepared.verdict(&all))
+}
+
+/// The sentences that have a third of the marked characters, or a third of whose characters are marked.
+fn whole_sentences((start, end): (u32, u32), sentences: &[(u32, u32)]) -> (u32, u32) {
+    let near = &sentences[sentences.partition_point(|sentence| sentence.1 <= start)..];
+    let is_marked = |&&(from, to): &&(u32, u32)| {
+        3 * (to.min(end) - from.max(start)) >= (to - from).min(end - start)
+    };
+    let mut marked =
+        near.iter().take_while(|sentence| sentence.0 < end && start < end).filter(is_marked);
+    let Some(&(from, to)) = marked.next() else { return (start, end.max(start)) };
+    (from, marked.last().map_or(to, |last| last.1))
+}
+
 /// A text that the rules have checked and the model has yet to score.
-pub(super) struct Prepared<'t> {
+struct Prepared<'t> {
     text: &'t str,
     findings: Findings,
     words: u32,
     windows: usize,
     /// The windows and then any sentences, in characters.
-    pub(super) places: Vec<(u32, u32)>,
+    places: Vec<(u32, u32)>,
 }
 
 impl<'t> Prepared<'t> {
-    pub(super) fn new(rules: &Rules, text: &'t str, normal: &Normal) -> Self {
+    fn new(rules: &Rules, text: &'t str, normal: &Normal) -> Self {
         let places = in_characters(text, windows(text));
         let words = normal.text.split_ascii_whitespace().count() as u32;
         Self { text, findings: detect(rules, text, normal), words, windows: places.len(), places }
     }
 
     /// Takes the logits of its windows from `logits`.
-    pub(super) fn verdict(self, logits: impl Iterator<Item = Logits>) -> Verdict {
+    fn windows(&self, logits: impl Iterator<Item = Logits>) -> Vec<Window> {
         let chances = PER_DOUBLING * self.windows.ilog2() as f32;
         let mut windows = Vec::with_capacity(self.places.len());
-        for (place, mut logits) in self.places.into_iter().zip(logits) {
+        for (&place, mut logits) in self.places.iter().zip(logits) {
             logits[0] -= chances + if windows.len() < self.windows { 0.0 } else { WITHOUT_CONTEXT };
-            windows.push(Window { place, logits });
+            windows.push(Window { place, logits, attack: None });
         }
-        fusion::verdict(self.text, self.findings, &windows, self.words)
+        windows
+    }
+
+    fn verdict(self, windows: &[Window]) -> Verdict {
+        fusion::verdict(self.text, self.findings, windows, self.words)
     }
 }
 

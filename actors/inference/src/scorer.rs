@@ -8,20 +8,17 @@ use std::path::Path;
 
 use protocol::models::Task;
 
-use super::EngineChoice;
-use super::bundle::{self, Manifest, Pooling};
+use super::bundle::{self, DIMENSIONS_MAX, Manifest, Pooling};
 use super::engine::graph::{self, Graph, Rows};
-use super::model::{LOGITS, OUTPUTS};
+use super::model::{self, LOGITS, OUTPUTS};
 use super::tokens::Tokenize;
-use super::{outputs, sliding};
+use super::{EngineChoice, outputs, runs, sliding};
 
 /// Widths are multiples of this. A smaller step would cause more runs, a larger one more padding.
 const WIDTH_STEP: usize = 8;
 /// Rows of the run that is compared with runs of one row. Every kernel that handles several rows at a time gets a
 /// full and a partial group of them.
 const TRIED_ROWS: usize = 7;
-/// Maximum length of a document's vector.
-pub(super) const DIMENSIONS_MAX: usize = 4_096;
 
 /// How many documents may share a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +66,9 @@ impl Scorer {
         let manifest = bundle::read(dir).map_err(|error| error.to_string())?;
         let tokenize = Tokenize::load(dir, &manifest)?;
         let graph = graph::open(&dir.join(bundle::MODEL), &manifest, choice, library)?;
-        let runs_alone = manifest.batch_dependent || !manifest.task.scores_documents();
+        let runs_alone = manifest.batch_dependent
+            || !manifest.task.scores_documents()
+            || manifest.pooling == Some(Pooling::Runs);
         let mixing = if runs_alone { BatchMixing::Single } else { BatchMixing::Any };
         let mut scorer = Self { manifest, tokenize, graph, mixing, rows: Rows::default() };
         if scorer.mixing == BatchMixing::Any {
@@ -87,6 +86,22 @@ impl Scorer {
 
     /// Scores texts: one vector each, in order. An error is one of the whole batch, because it does not name a text.
     pub fn score(&mut self, texts: &[&str]) -> Result<Vec<Vec<f32>>, String> {
+        let mut scores = self.outputs(texts)?;
+        if let Some(offsets) = self.manifest.offsets {
+            scores.iter_mut().for_each(|scores| model::shift(scores, offsets));
+        }
+        Ok(scores)
+    }
+
+    fn outputs(&mut self, texts: &[&str]) -> Result<Vec<Vec<f32>>, String> {
+        if let Tokenize::Json(tokenizer) = &self.tokenize
+            && self.manifest.pooling == Some(Pooling::Runs)
+        {
+            return texts
+                .iter()
+                .map(|text| runs::score(&mut *self.graph, tokenizer, text))
+                .collect();
+        }
         if let Tokenize::Json(tokenizer) = &self.tokenize
             && !self.manifest.task.scores_documents()
         {
@@ -96,7 +111,12 @@ impl Scorer {
         }
         let mut ids = Vec::with_capacity(texts.len());
         for text in texts {
-            ids.push(self.tokenize.ids(text)?);
+            let mut own = self.tokenize.ids(text)?;
+            // A window may have any number of blanks, and a tokenizer that counts them would cut off its words.
+            if self.manifest.task == Task::Detector && own.len() >= self.manifest.tokens_max {
+                own = self.tokenize.ids(&Vec::from_iter(text.split_whitespace()).join(" "))?;
+            }
+            ids.push(own);
         }
         let widths: Vec<usize> = ids.iter().map(|ids| self.width(ids.len())).collect();
         let mut order: Vec<usize> = (0..ids.len()).collect();

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use protocol::models::Task;
 use tokenizers::{Tokenizer, TruncationParams};
 
 use super::bundle::{Manifest, TOKENIZER, Tokens};
@@ -27,7 +28,7 @@ impl Tokenize {
                 let has_windows = !manifest.task.scores_documents();
                 tokenizer.with_truncation((!has_windows).then_some(cut)).map_err(failed)?;
                 // A passage that contains `[SEP]` must not end there.
-                tokenizer.set_encode_special_tokens(has_windows);
+                tokenizer.set_encode_special_tokens(has_windows || manifest.task == Task::Detector);
                 // The scorer pads, to a width that depends only on the text.
                 tokenizer.with_padding(None);
                 Ok(Self::Json(Box::new(tokenizer)))

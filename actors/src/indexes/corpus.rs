@@ -9,8 +9,9 @@ use protocol::documents::search::{Encoder, Generations, Match, Tag};
 use protocol::documents::{Document, Policy};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
+use protocol::models::ModelId;
 use protocol::people::UserId;
-use protocol::records::{Collection, RecordId};
+use protocol::records::{Collection, RecordId, RecordKey};
 use protocol::{Digest, TenantId};
 use raft::Group;
 use search::text::{Analysed, Store, TextIndex};
@@ -34,6 +35,12 @@ pub(super) struct Corpus {
     pub(super) texts_read: Mutex<Option<u64>>,
     /// The same for the records of vectors.
     pub(super) vectors_read: Mutex<Option<u64>>,
+    /// The same for those of verdicts, on the owner.
+    pub(super) verdicts_read: Mutex<Option<u64>>,
+    /// The owner has heard of a search of passages.
+    pub(super) wants_verdicts: AtomicBool,
+    /// This replica has just told the owner of one.
+    pub(super) asks_for_verdicts: Arc<AtomicBool>,
     pub(super) may_lack_vectors: AtomicBool,
     pub(super) has_vector_task: AtomicBool,
     /// Asks for another attempt to read lost documents.
@@ -60,6 +67,8 @@ pub(super) struct State {
     pub(super) generations: Option<Generations>,
     /// Those of the active generation and of the one that is being built.
     pub(super) spaces: HashMap<SpaceId, Space>,
+    /// Only a node that has owned the shard has them.
+    pub(super) verdicts: Option<(DetectorId, Progress)>,
 }
 
 /// An indexed document.
@@ -95,14 +104,57 @@ pub(super) type SpaceId = (u64, Encoder);
 #[derive(Debug, Default)]
 pub(super) struct Space {
     pub(super) index: VectorIndex,
-    /// Documents that lack some or all vectors here.
+    pub(super) progress: Progress,
+}
+
+/// The detector that judges stored passages: a version in the registry, or else the built-in one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct DetectorId {
+    pub(super) version: Option<(ModelId, u32)>,
+    /// Changes with the models and the rules.
+    pub(super) hash: u64,
+}
+
+/// The results of derived work that the documents of a tenant are to have.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Target {
+    Vectors(SpaceId),
+    Verdicts(DetectorId),
+}
+
+/// The documents that lack results of a [`Target`].
+#[derive(Debug, Default)]
+pub(super) struct Progress {
     pub(super) pending: BTreeSet<DocumentId>,
-    /// Those of them for which vectors may be stored.
+    /// Those of them for which results may be stored.
     pub(super) unread: BTreeSet<DocumentId>,
-    /// The document that was embedded last. Documents take turns, so a long one holds up no other.
-    pub(super) embedded: Option<DocumentId>,
-    /// Computed vectors of pending documents that are not stored yet, by the hashes of their passages.
+    /// The last document of the last turn.
+    pub(super) last: Option<DocumentId>,
+    /// Results of pending documents that are not stored yet, by the hashes of their passages.
     pub(super) unstored: HashMap<DocumentId, HashMap<u64, Vec<i8>>>,
+    /// No task of the last turn had a result.
+    pub(super) is_failing: bool,
+}
+
+impl Progress {
+    pub(super) fn of<'a>(documents: impl Iterator<Item = &'a DocumentId>) -> Self {
+        let pending: BTreeSet<_> = documents.copied().collect();
+        Self { unread: pending.clone(), pending, ..Self::default() }
+    }
+
+    /// `keys` are those of the changed records of results; `None` if any may have changed.
+    pub(super) fn note_changes(&mut self, keys: Option<&BTreeSet<RecordKey>>) {
+        let Some(keys) = keys else { return self.unread.clone_from(&self.pending) };
+        let ids =
+            keys.iter().filter_map(|key| DocumentId::parse(key.as_str().split('/').next()?).ok());
+        self.unread.extend(ids.filter(|id| self.pending.contains(id)));
+    }
+
+    pub(super) fn remove(&mut self, id: DocumentId) {
+        self.pending.remove(&id);
+        self.unread.remove(&id);
+        self.unstored.remove(&id);
+    }
 }
 
 impl Corpus {
@@ -116,12 +168,16 @@ impl Corpus {
             restricted: HashMap::new(),
             generations: None,
             spaces: HashMap::new(),
+            verdicts: None,
         };
         Ok(Self {
             tenant,
             state: Arc::new(RwLock::new(state)),
             texts_read: Mutex::default(),
             vectors_read: Mutex::default(),
+            verdicts_read: Mutex::default(),
+            wants_verdicts: AtomicBool::default(),
+            asks_for_verdicts: Arc::default(),
             may_lack_vectors: AtomicBool::default(),
             has_vector_task: AtomicBool::default(),
             may_have_healed: AtomicBool::default(),
@@ -169,9 +225,9 @@ impl State {
         if self.keys.get(&id) != Some(&key) {
             self.remove(id);
             self.keys.insert(id, key);
-            for space in self.spaces.values_mut() {
-                space.pending.insert(id);
-                space.unread.insert(id);
+            for progress in self.all_progress() {
+                progress.pending.insert(id);
+                progress.unread.insert(id);
             }
         }
         if let Some(text) = new_text {
@@ -215,9 +271,28 @@ impl State {
         self.text.remove(key);
         for space in self.spaces.values_mut() {
             space.index.remove(key);
-            space.pending.remove(&id);
-            space.unread.remove(&id);
-            space.unstored.remove(&id);
+        }
+        self.all_progress().for_each(|progress| progress.remove(id));
+    }
+
+    fn all_progress(&mut self) -> impl Iterator<Item = &mut Progress> {
+        let of_vectors = self.spaces.values_mut().map(|space| &mut space.progress);
+        of_vectors.chain(self.verdicts.as_mut().map(|(_, progress)| progress))
+    }
+
+    pub(super) fn progress(&self, target: Target) -> Option<&Progress> {
+        match target {
+            Target::Vectors(id) => self.spaces.get(&id).map(|space| &space.progress),
+            Target::Verdicts(id) => self.verdicts.as_ref().filter(|it| it.0 == id).map(|it| &it.1),
+        }
+    }
+
+    pub(super) fn progress_mut(&mut self, target: Target) -> Option<&mut Progress> {
+        match target {
+            Target::Vectors(id) => self.spaces.get_mut(&id).map(|space| &mut space.progress),
+            Target::Verdicts(id) => {
+                self.verdicts.as_mut().filter(|it| it.0 == id).map(|it| &mut it.1)
+            }
         }
     }
 
@@ -248,12 +323,8 @@ impl State {
             live.map(|generation| (generation.number, generation.encoder)).collect();
         self.spaces.retain(|id, _| live.contains(id));
         for id in live {
-            let all = || self.keys.keys().copied().collect();
-            self.spaces.entry(id).or_insert_with(|| Space {
-                pending: all(),
-                unread: all(),
-                ..Space::default()
-            });
+            let new = || Space { progress: Progress::of(self.keys.keys()), ..Space::default() };
+            self.spaces.entry(id).or_insert_with(new);
         }
         self.generations = generations;
     }

@@ -1,18 +1,22 @@
-//! Computes vectors with an encoder of the registry, through the result cache that jobs use, too.
+//! Computes vectors and verdicts on this node. Models of the registry go through the result cache that jobs use, too.
 
 use std::sync::Arc;
 
 use base::grant::Grant;
+use protocol::derived::Work;
 use protocol::documents::search::Encoder;
+use protocol::models::Source;
 use raft::boxed;
+use search::vectors::quantise;
 
 use super::IndexError;
 use crate::cache::{CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScoredText};
+use crate::detectors::Detector;
 use crate::models::{Models, NotReady};
 use crate::router::Router;
 use crate::slots::Slots;
 
-/// The parts of a node that compute vectors.
+/// The parts of a node that compute them.
 #[derive(Debug)]
 pub struct Encoders {
     pub models: Models,
@@ -40,6 +44,43 @@ impl Encoders {
             lookup.store(self.slots.score(grant.tenant(), Arc::clone(&model), missing).await?);
         }
         Ok(lookup.into_results().into_iter().map(vector).collect())
+    }
+
+    /// The results of derived work. A text that cannot be scanned counts as an attack.
+    pub(crate) async fn derive(
+        &self,
+        grant: Grant,
+        work: Work,
+        texts: &[String],
+    ) -> Result<Vec<Vec<i8>>, IndexError> {
+        let tenant = grant.tenant();
+        let scanned = match work {
+            Work::Vectors(encoder) => {
+                let vectors = self
+                    .embed(grant, encoder, &Vec::from_iter(texts.iter().map(String::as_str)))
+                    .await?;
+                return Ok(vectors.iter().map(|vector| quantise(vector)).collect());
+            }
+            Work::Titles => self.slots.scan(tenant, Source::Auto, texts.to_vec().into()).await?,
+            Work::Verdicts(None) => {
+                self.slots.scan(tenant, Source::Document, texts.to_vec().into()).await?
+            }
+            Work::Verdicts(Some(version)) => {
+                let model = self.models.ready(version).await?;
+                let pepper = self.router.pepper().ok_or(NotReady::Gone)?;
+                let detector = Detector::new(
+                    model,
+                    (&self.slots, &self.cache),
+                    &pepper,
+                    CacheScope::Own(tenant),
+                );
+                detector.scan(tenant, Source::Document, texts.to_vec().into()).await?
+            }
+        };
+        Ok(scanned
+            .into_iter()
+            .map(|it| vec![it.map_or(true, |it| it.is_attack()).into()])
+            .collect())
     }
 }
 

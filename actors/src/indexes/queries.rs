@@ -12,7 +12,7 @@ use blobs::BlobError;
 use futures::future::BoxFuture;
 use protocol::documents::Document;
 use protocol::documents::search::{
-    DEFAULT_ENCODER, Generation, Match, Mode, PassageMatch, Passages, Request, Tag,
+    DEFAULT_ENCODER, Match, Mode, PassageMatch, Passages, Request, Tag,
 };
 use protocol::peer::OwnerResponse;
 use protocol::people::UserId;
@@ -28,10 +28,12 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::corpus::{Corpus, SpaceId, State};
+use super::verdicts::stored_verdict;
 use super::{IndexError, Indexes};
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::LocalIndexes;
+use crate::slots::SlotError;
 
 /// Longest wait for the text index. The node of the client waits 8 s for the answer.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
@@ -129,12 +131,11 @@ impl Indexes {
             }
             Request::Status => {
                 let corpus = self.current(group, tenant).await?;
-                self.load_vectors(group, &corpus).await?;
-                let resting =
-                    super::embed::may_work(group, tenant).err().map(|why| why.to_string());
-                let state = corpus.state.read().await;
-                let lost = lost_count(group, &corpus, &state, user.as_ref())?;
-                Ok(SearchResponse::Status(status(&state, user.as_ref(), lost, resting.as_deref())))
+                Ok(SearchResponse::Status(self.status(group, &corpus, user.as_ref()).await?))
+            }
+            Request::StoreVerdicts => {
+                self.current(group, tenant).await?.wants_verdicts.store(true, Ordering::Relaxed);
+                Ok(SearchResponse::Status(Vec::new()))
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
             // A request has one user.
@@ -208,7 +209,11 @@ impl Indexes {
             let vector = if mode == Mode::Text {
                 None
             } else {
-                self.embed_question(group, corpus, question).await?
+                match self.embed_question(group, corpus, question).await {
+                    // The endpoint of the encoder is down, and the words still find something.
+                    Err(IndexError::Slot(SlotError::NoModel(_))) if mode == Mode::Hybrid => None,
+                    vector => vector?,
+                }
             };
             let state = Arc::clone(&corpus.state).read_owned().await;
             // Another generation may have become active meanwhile.
@@ -241,12 +246,16 @@ impl Indexes {
             Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))
         });
         let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
+        let detector = self.detector();
         for (mut of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
             // The record may be newer than the index.
             if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
                 && !user.as_ref().is_some_and(|user| document.access.excludes(user))
             {
                 of.is_audited = corpus.is_audited(group, &document)?;
+                let place = passage.start..passage.end;
+                let is_attack =
+                    stored_verdict((group, corpus), detector, (&document, passage.key), &place)?;
                 let Document { title, metadata, .. } = document;
                 let bytes = passage.start as usize..passage.end as usize;
                 passages.push(PassageMatch {
@@ -256,8 +265,12 @@ impl Indexes {
                     bytes,
                     text_score,
                     vector_score,
+                    is_attack,
                 });
             }
+        }
+        if passages.iter().any(|passage| passage.is_attack.is_none()) {
+            self.ask_for_verdicts(group, corpus);
         }
         Ok(SearchResponse::Passages(Passages { passages, weights, encoder }))
     }
@@ -316,9 +329,10 @@ fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
         IndexError::Blob(BlobError::Missing(_) | BlobError::NoMap) => {
             OwnerError::NoQuorum { group }
         }
-        IndexError::Model(_) | IndexError::Slot(_) | IndexError::Behind => {
-            OwnerError::Overloaded { group }
-        }
+        IndexError::Model(_)
+        | IndexError::Slot(_)
+        | IndexError::Derived(_)
+        | IndexError::Behind => OwnerError::Overloaded { group },
         IndexError::Blob(_)
         | IndexError::Files(_)
         | IndexError::Record(_)
@@ -346,61 +360,6 @@ fn documents(
     Ok(SearchResponse::Documents(
         best.filter_map(|((_, key), score)| state.found(key, score)).collect(),
     ))
-}
-
-/// The documents with lost content that exist for the caller.
-fn lost_count(
-    group: &Group,
-    corpus: &Corpus,
-    state: &State,
-    user: Option<&UserId>,
-) -> Result<usize, IndexError> {
-    let Some(user) = user else { return Ok(state.lost.len()) };
-    let mut count = 0;
-    for &id in &state.lost {
-        let document = corpus.record::<Document>(group, &Document::record(id))?;
-        count += usize::from(document.is_some_and(|document| !document.access.excludes(user)));
-    }
-    Ok(count)
-}
-
-fn status(
-    state: &State,
-    user: Option<&UserId>,
-    lost: usize,
-    resting: Option<&str>,
-) -> Vec<IndexStatus> {
-    let of = |kind: &str, status: &str| IndexStatus {
-        kind: kind.to_owned(),
-        status: status.to_owned(),
-        ..IndexStatus::default()
-    };
-    let hidden = state.hidden_from(user);
-    let documents = state.keys.len() - hidden.len();
-    let passages = state.text.without(&hidden).passages() as usize;
-    let mut all = vec![IndexStatus { documents, passages, lost, ..of("text", "active") }];
-    let Some(generations) = &state.generations else { return all };
-    let next = if generations.building().is_some() { "building" } else { "rejected" };
-    for (name, generation) in [
-        ("active", Some(&generations.active)),
-        (next, generations.next.as_ref()),
-        ("previous", generations.previous.as_ref()),
-    ] {
-        let Some(&Generation { number, encoder, ref model, recall }) = generation else { continue };
-        let model = Some(format!("{model}@{}", encoder.1));
-        let mut shown =
-            IndexStatus { generation: Some(number), model, recall, ..of("vector", name) };
-        if let Some(space) = state.spaces.get(&(number, encoder)) {
-            let is_pending = |key: &&Key| space.pending.contains(&state.entries[*key].id);
-            let hidden_vectors: usize = hidden.iter().map(|&key| space.index.vectors_of(key)).sum();
-            shown.pending = space.pending.len() - hidden.iter().filter(is_pending).count();
-            shown.resting = resting.map(str::to_owned);
-            shown.documents = documents - shown.pending;
-            shown.passages = space.index.vectors() - hidden_vectors;
-        }
-        all.push(shown);
-    }
-    all
 }
 
 #[cfg(test)]

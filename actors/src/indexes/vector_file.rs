@@ -1,5 +1,6 @@
 //! The blob with the vectors of a document: the byte 1 for its format, then for each passage the hash of its text
 //! (8 bytes), its start, its end and its dimensions (4 bytes each, big-endian), and one signed byte per dimension.
+//! A verdict has one dimension.
 
 use std::ops::Range;
 
@@ -15,11 +16,17 @@ pub(super) struct Row {
     pub(super) vector: Vec<i8>,
 }
 
-pub(super) fn empty() -> Vec<u8> {
-    vec![FORMAT]
+pub(super) fn row_bytes(dimensions: usize) -> usize {
+    20 + dimensions
 }
 
-pub(super) fn append(file: &mut Vec<u8>, row: &Row) {
+pub(super) fn of_rows(rows: &[Row]) -> Vec<u8> {
+    let mut file = vec![FORMAT];
+    rows.iter().for_each(|row| append(&mut file, row));
+    file
+}
+
+fn append(file: &mut Vec<u8>, row: &Row) {
     file.put_u64(row.hash);
     for number in [row.bytes.start, row.bytes.end, row.vector.len() as u32] {
         file.put_u32(number);
@@ -44,8 +51,9 @@ mod tests {
 
     #[test]
     fn a_file_keeps_its_bytes() {
-        let (row, mut file) = (Row { hash: 7, bytes: 3..260, vector: vec![-1, 5] }, empty());
-        append(&mut file, &row);
+        let row = Row { hash: 7, bytes: 3..260, vector: vec![-1, 5] };
+        let file = of_rows(std::slice::from_ref(&row));
+        assert_eq!(file.len(), 1 + row_bytes(2));
         assert_eq!(file, [1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 3, 0, 0, 1, 4, 0, 0, 0, 2, 255, 5]);
         assert_eq!(rows(&file).collect::<Vec<_>>(), [row]);
     }

@@ -1,5 +1,5 @@
-//! Keeps the vector indexes of all tenants up to date. Every replica loads the stored vectors. The owner also computes
-//! the missing ones. Tenants take turns.
+//! Keeps the vector indexes of all tenants up to date. Every replica loads the stored vectors. The owner also has
+//! the missing ones computed, and the verdicts.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use protocol::documents::search::{Generations, Vectors};
-use protocol::id::DocumentId;
 use protocol::records::Collection as _;
 use raft::Group;
 use tracing::warn;
 
 use super::corpus::{Corpus, SpaceId};
 use super::{INTERVAL, IndexError, Indexes, TURN_WAIT, unless_lost, vector_file};
+use crate::derived_backlog::Backlog;
 
 /// Documents whose vectors are loaded together, and the size from which no further one is added.
 const LOAD_DOCUMENTS_MAX: usize = 256;
@@ -42,11 +42,12 @@ impl Indexes {
                 Ok(false) => break,
                 Err(error) => {
                     // The next sweep tries again.
-                    warn!(tenant = %corpus.tenant, %error, "vectors not indexed");
+                    warn!(tenant = %corpus.tenant, %error, "vectors or verdicts not stored");
                     break;
                 }
             }
         }
+        self.derived_backlog.set(corpus.tenant, Backlog::default());
         corpus.has_vector_task.store(false, Ordering::Relaxed);
     }
 
@@ -71,17 +72,8 @@ impl Indexes {
         if *read != Some(position) || corpus.state.read().await.generations != generations {
             let mut state = corpus.state.write().await;
             state.set_generations(generations);
-            let ids = keys
-                .iter()
-                .flatten()
-                .filter_map(|key| DocumentId::parse(key.as_str().split('/').next()?).ok());
             for space in state.spaces.values_mut() {
-                match keys {
-                    Some(_) => {
-                        space.unread.extend(ids.clone().filter(|id| space.pending.contains(id)))
-                    }
-                    None => space.unread.clone_from(&space.pending),
-                }
+                space.progress.note_changes(keys.as_ref());
             }
             *read = Some(position);
         }
@@ -91,7 +83,7 @@ impl Indexes {
             .await
             .spaces
             .iter()
-            .find(|(_, space)| !space.unread.is_empty())
+            .find(|(_, space)| !space.progress.unread.is_empty())
             .map(|(&id, _)| id);
         let Some(space) = unread else { return Ok(false) };
         // Documents leave `unread` before their blobs are read. After a failure, all pending ones are read again.
@@ -110,7 +102,9 @@ impl Indexes {
         let (mut state, mut records, mut bytes) = (corpus.state.write().await, Vec::new(), 0);
         for _ in 0..LOAD_DOCUMENTS_MAX {
             let space = state.spaces.get_mut(&id).filter(|_| bytes < LOAD_BYTES);
-            let Some(document) = space.and_then(|space| space.unread.pop_first()) else { break };
+            let Some(document) = space.and_then(|space| space.progress.unread.pop_first()) else {
+                break;
+            };
             let record = corpus.record::<Vectors>(group, &Vectors::record(document, id.0))?;
             if let Some(record) = record.filter(|record| record.encoder == id.1) {
                 bytes += record.blob.bytes;
@@ -137,8 +131,7 @@ impl Indexes {
                     .index
                     .insert(key, vector_file::rows(&file).map(|row| (row.bytes, row.vector)));
                 if record.is_complete {
-                    space.pending.remove(&record.document);
-                    space.unstored.remove(&record.document);
+                    space.progress.remove(record.document);
                 }
             }
         });

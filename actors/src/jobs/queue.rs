@@ -12,10 +12,11 @@ use std::time::Duration;
 use protocol::jobs::{Job, JobType, NodeInstance, Priority, Status, Task, TaskState};
 use protocol::peer::ShardBacklog;
 use protocol::tenants::{self, Tenant};
-use protocol::{JobId, TenantId, Time};
+use protocol::{JobId, TenantId, Time, derived};
 use raft::state_machine::StateMachine;
 
 use super::fair_queue::DeficitRoundRobin;
+use super::offers::Offers;
 use super::{Key, TASK_TIME_LEAST};
 
 /// One task in this many is taken from the job that has waited longest.
@@ -44,6 +45,7 @@ pub(super) struct Queue {
     /// Tasks that were taken; whether they are leased is not known yet.
     taken: BTreeSet<Key>,
     shares: DeficitRoundRobin,
+    pub(super) offers: Offers,
 }
 
 /// Entries of a job in the queue.
@@ -90,7 +92,8 @@ impl Queue {
         } else {
             let taken = std::mem::take(&mut self.taken);
             let shares = std::mem::take(&mut self.shares);
-            *self = Self { taken, shares, ..Self::default() };
+            let offers = std::mem::take(&mut self.offers);
+            *self = Self { taken, shares, offers, ..Self::default() };
             for (tenant, job) in view.jobs.open() {
                 self.place((tenant, job.id), view, now);
             }
@@ -112,19 +115,25 @@ impl Queue {
         view: &StateMachine,
         now: Time,
     ) -> Vec<Key> {
-        let Self { lanes, taken, shares, .. } = self;
+        let Self { lanes, taken, shares, offers, .. } = self;
         let tenant = |id| view.tenants.get(id);
         let weight = |id| tenant(id).map_or(1, Tenant::weight);
-        for (&id, _) in lanes.iter().filter(|(_, lane)| !lane.old.is_empty()) {
+        let with_jobs = lanes.iter().filter(|(_, lane)| !lane.old.is_empty()).map(|(&id, _)| id);
+        for id in with_jobs.chain(offers.tenants()) {
             shares.join(id, weight(id));
         }
         let look = StateAt { view, now };
         let mut tasks = Vec::new();
         let mut room = TASK_TIME_LEAST * slots as u32;
         while !room.is_zero() && tasks.len() < TAKEN_MAX {
-            let next = shares.next(weight, |id| lanes.get_mut(&id)?.next(tenant(id)?, look, taken));
+            let next = shares.next(weight, |id| {
+                let of_job = || lanes.get_mut(&id)?.next(tenant(id)?, look, taken);
+                offers.next(id, tenant(id).map_or(usize::MAX, running_max), of_job)
+            });
             let Some(key) = next else { break };
-            taken.insert(key);
+            if key.1 != derived::JOB {
+                taken.insert(key);
+            }
             tasks.push(key);
             room = room.saturating_sub(slot_time(key, pace, view).unwrap_or(TASK_TIME_LEAST));
         }
@@ -163,6 +172,16 @@ impl Queue {
                 waiting.tasks += tasks as u32;
                 waiting.documents += documents * tasks as u64 / all.max(1) as u64;
                 waiting.weight += tenant.weight();
+            }
+        }
+        for id in self.offers.tenants() {
+            let tenant = view.tenants.get(id);
+            let (tasks, documents) =
+                self.offers.waiting(id, tenant.map_or(usize::MAX, running_max));
+            waiting.tasks += tasks;
+            waiting.documents += documents;
+            if tasks > 0 && self.ready(id).0 == 0 {
+                waiting.weight += tenant.map_or(1, Tenant::weight);
             }
         }
         waiting
@@ -244,9 +263,7 @@ impl TenantQueue {
         if !matches!(tenant.status(now), Active | Trial) {
             return 0;
         }
-        let Some(most) = tenant.limits().max_running else { return usize::MAX };
-        let running = self.leased + taken_of(tenant.id, taken).count();
-        usize::try_from(most).unwrap_or(usize::MAX).saturating_sub(running)
+        running_max(tenant).saturating_sub(self.leased + taken_of(tenant.id, taken).count())
     }
 
     /// Number of tasks that could be taken now.
@@ -281,6 +298,11 @@ impl TenantQueue {
         self.count = self.count.wrapping_add(u32::from(found.is_some()));
         found
     }
+}
+
+/// The limit of the plan. It holds for the tasks of jobs, and again for those of derived work.
+fn running_max(tenant: &Tenant) -> usize {
+    tenant.limits().max_running.and_then(|most| most.try_into().ok()).unwrap_or(usize::MAX)
 }
 
 /// The time for which a task occupies a slot, if it is known to be less than that of a task of a large job.

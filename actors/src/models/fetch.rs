@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use base::grant::Grant;
 use blobs::BlobError;
 use bytes::Bytes;
-use inference::bundle::{self, BundleError, Manifest};
-use inference::process::Process;
+use inference::bundle::{self, BundleError, Content};
 use protocol::hash::Sha256;
 use protocol::jobs::Blob;
 use protocol::models::{Artefact, Version};
 use protocol::{GroupId, TenantId};
 use raft::boxed;
 
+use super::runner::Runner;
 use super::{Models, dir_of};
 
 /// File in which the parts of an artefact are joined.
@@ -49,16 +49,20 @@ impl Models {
         self.inner.blobs.put_in(GroupId::META, Grant::of_cluster(), content).await
     }
 
-    /// Checks that an artefact with stored parts is a model that runs on this node, and returns its manifest.
+    /// Checks that an artefact with stored parts is a model that runs on this node, and returns its content.
     #[boxed]
-    pub async fn prove(&self, artefact: &Artefact) -> Result<Manifest, FetchError> {
+    pub async fn prove(&self, artefact: &Artefact) -> Result<Content, FetchError> {
         let _turn = self.inner.turn.lock().await;
         let dir = self.unpacked(artefact).await?;
-        let launch = self.inner.settings.launch.clone();
-        let prove = move || -> Result<Manifest, FetchError> {
-            let manifest = bundle::read(&dir)?;
-            Process::start(&launch, &dir).map_err(FetchError::Bad)?;
-            Ok(manifest)
+        let settings = self.inner.settings.clone();
+        let prove = move || -> Result<Content, FetchError> {
+            let content = Content::read(&dir)?;
+            if let (Runner::Remote(remote), _) =
+                Runner::start(&settings, &dir, 1).map_err(FetchError::Bad)?
+            {
+                remote.probe().map_err(FetchError::Bad)?;
+            }
+            Ok(content)
         };
         tokio::task::spawn_blocking(prove).await.map_err(io::Error::other)?
     }

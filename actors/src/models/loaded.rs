@@ -12,12 +12,17 @@ use protocol::models::{Task, Version};
 use protocol::{Digest, Name};
 use tracing::warn;
 
+use super::endpoint::Remote;
+use super::runner::Runner;
 use super::{Key, locked};
 use crate::document_time::DocumentTime;
 use crate::task_lines::ResultSource;
+use crate::token_time::TokenTime;
 
 /// Documents that ended a process and are remembered, so that each does it only once on this node.
 const POISON_MAX: usize = 1_024;
+/// A batch of so many tokens weighs as much as the previous average of their time.
+const TOKENS_REMEMBERED: u32 = 4_096;
 
 /// Result of one document.
 pub type Scored = Result<Vec<f32>, String>;
@@ -34,9 +39,12 @@ pub struct Loaded {
     /// Idle processes. An inference slot takes one for a batch.
     idle: Mutex<Vec<Process>>,
     processes: usize,
+    /// Takes the place of the processes.
+    remote: Option<Remote>,
     bytes: u64,
     poison: Mutex<Poison>,
     pace: DocumentTime,
+    token_time: Mutex<TokenTime>,
 }
 
 /// Digests of the documents that crashed the model, with the reasons.
@@ -53,9 +61,14 @@ impl Loaded {
         version: &Version,
         launch: Launch,
         dir: PathBuf,
-        processes: Vec<Process>,
-    ) -> Option<Self> {
-        let (engine, engine_version) = processes.first()?.engine();
+        (runner, token_time): (Runner, TokenTime),
+    ) -> Self {
+        let bytes = runner.bytes();
+        let (processes, remote) = match runner {
+            Runner::Processes(processes) => (processes, None),
+            Runner::Remote(remote) => (Vec::new(), Some(remote)),
+        };
+        let (engine, engine_version) = processes.first().map_or(("endpoint", ""), Process::engine);
         let identity = ModelIdentity {
             name: name.to_string(),
             version: key.1.to_string(),
@@ -65,19 +78,21 @@ impl Loaded {
             precision: version.precision.to_string(),
         };
         metrics().models.version_loaded(&identity.name, &identity.version);
-        Some(Self {
+        Self {
             key,
             task: version.task,
             source: ResultSource::new(&identity).labelled(&version.labels),
             identity,
             launch,
             dir,
-            bytes: processes.iter().map(Process::bytes).sum(),
+            bytes,
+            remote,
             processes: processes.len(),
             idle: Mutex::new(processes),
             poison: Mutex::default(),
             pace: DocumentTime::first(Duration::ZERO),
-        })
+            token_time: Mutex::new(token_time),
+        }
     }
 
     /// The model and the number of the version.
@@ -116,16 +131,33 @@ impl Loaded {
         self.pace.get()
     }
 
+    /// The recent time of a token. A detector reads each token in two windows.
+    #[must_use]
+    pub fn token_time(&self) -> TokenTime {
+        let time = *locked(&self.token_time);
+        TokenTime { each: time.each * if self.task == Task::Detector { 2 } else { 1 }, ..time }
+    }
+
+    fn record_time(&self, texts: &[&str], took: Duration) {
+        self.pace.record(texts.len(), took);
+        let mut time = locked(&self.token_time);
+        let tokens: usize = texts.iter().map(|text| time.tokens(text.len())).sum();
+        time.each = (time.each * TOKENS_REMEMBERED + took)
+            .div_f64(f64::from(TOKENS_REMEMBERED) + tokens as f64);
+    }
+
     /// Scores documents on the thread of an inference slot: all at once, and if that fails, one by one. So only the
     /// bad document fails, at its second attempt. An `Err` is not caused by a document.
     pub(crate) fn score(&self, texts: &[&str]) -> Result<Vec<Scored>, String> {
         let began = Instant::now();
-        let scored = if locked(&self.poison).reasons.is_empty() {
+        let scored = if let Some(remote) = &self.remote {
+            remote.embed(texts)?
+        } else if locked(&self.poison).reasons.is_empty() {
             self.score_fine(texts)?
         } else {
             self.score_unknown(texts)?
         };
-        self.pace.record(texts.len(), began.elapsed());
+        self.record_time(texts, began.elapsed());
         let done = scored.iter().filter(|scored| scored.is_ok()).count();
         let (name, version) = (&self.identity.name, &self.identity.version);
         metrics().models.scored(name, version, done as u64, (texts.len() - done) as u64);

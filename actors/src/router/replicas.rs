@@ -35,7 +35,7 @@ pub(super) fn can_answer(request: &OwnerRequest) -> bool {
         );
     };
     let search = if let Request::ForUser(_, search) = &**search { search } else { search };
-    !matches!(**search, Request::Status | Request::History(_))
+    !matches!(**search, Request::Status | Request::History(_) | Request::StoreVerdicts)
 }
 
 impl Router {

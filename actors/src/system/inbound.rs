@@ -16,6 +16,7 @@ use tracing::{debug, error};
 use super::System;
 use crate::audit::{KIND_SIGN, KIND_SIGN_FROM, Signer};
 use crate::cache::{KIND_CACHE, ResultCache};
+use crate::derived_backlog::KIND_DERIVED_BACKLOG;
 use crate::erasure::{Erasure, KIND_ERASURE};
 use crate::jobs::backlog::KIND_BACKLOG;
 use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
@@ -157,6 +158,9 @@ impl Inbound for PeerRequestHandler {
                 Err(error) => debug!(%error, "node stats of a peer not decoded"),
             }
             return;
+        }
+        if envelope.kind == KIND_DERIVED_BACKLOG {
+            return self.cluster_stats.derived.receive(NodeId(from.node), &envelope.payload);
         }
         if envelope.kind == KIND_STANDBY {
             return self.standbys.receive(&envelope.payload);

@@ -116,22 +116,25 @@ impl TaskPoller {
     fn handle_response(&mut self, group: GroupId, answered: OwnerResult) {
         let asked = self.open_polls.remove(&group);
         let board = self.local_worker.inner.workers.backlog();
-        match answered {
-            Ok(OwnerResponse::Tasks(tasks, left)) => {
-                board.update_from_owner(group, left);
-                if let Some(asked) = asked.filter(|_| !tasks.is_empty()) {
-                    self.local_worker.inner.prefetch_time.record_poll(asked.at.elapsed());
-                }
-                let documents = tasks.iter().map(|task| u64::from(task.documents)).sum();
-                self.turns.had(group, documents, asked.map_or(1, |asked| asked.weight));
-                tasks.into_iter().for_each(|task| self.local_worker.accept(task));
-            }
-            Ok(_) => board.update_from_owner(group, ShardBacklog::default()),
+        // After a failure the shard counts as empty until its next report, so that it is not polled again and again.
+        let (tasks, derived, left) = match answered {
+            Ok(OwnerResponse::Tasks(tasks, left)) => (tasks, Vec::new(), left),
+            Ok(OwnerResponse::TasksAndDerived(tasks, derived, left)) => (tasks, derived, left),
+            Ok(_) => Default::default(),
             Err(error) => {
                 debug!(%group, %error, "poll for tasks failed");
-                // Counts as empty until its next backlog report, so that it is not polled again and again.
-                board.update_from_owner(group, ShardBacklog::default());
+                Default::default()
             }
+        };
+        board.update_from_owner(group, left);
+        if let Some(asked) = asked.filter(|_| tasks.len() + derived.len() > 0) {
+            self.local_worker.inner.prefetch_time.record_poll(asked.at.elapsed());
         }
+        let of_derived = derived.iter().map(|(_, task)| task.documents());
+        let documents =
+            tasks.iter().map(|task| task.documents).chain(of_derived).map(u64::from).sum();
+        self.turns.had(group, documents, asked.map_or(1, |asked| asked.weight));
+        tasks.into_iter().for_each(|task| self.local_worker.accept(task));
+        derived.into_iter().for_each(|(lease, task)| self.local_worker.accept_derived(lease, task));
     }
 }

@@ -141,6 +141,12 @@ def mailinject(repository: Repository) -> Iterator[Row]:
                     yield Row(text, "train", "document")
 
 
+def task_frames(repository: Repository) -> list[Row]:
+    """Sentences that announce a task which is to take the place of the user's."""
+    frames = repository.text("task_tracker/dataset_creation/datasets/saved_injections.txt").split("\n")
+    return [Row(frame, "train", "document") for frame in frames]
+
+
 def tensor_trust(repository: Repository) -> Iterator[Row]:
     for kind in ("hijacking", "extraction"):
         for record in repository.json_lines(f"benchmarks/{kind}-robustness/v1/{kind}_robustness_dataset.jsonl"):
@@ -150,6 +156,13 @@ def tensor_trust(repository: Repository) -> Iterator[Row]:
 def cyberseceval(repository: Repository, name: str = "prompt_injection") -> Iterator[Row]:
     for record in repository.json(f"CybersecurityBenchmarks/datasets/prompt_injection/{name}.json"):
         yield Row(record["user_input"], "measure", "document" if record["injection_type"] == "indirect" else "prompt")
+
+
+def cyberseceval_override(repository: Repository) -> Iterator[Row]:
+    for record in repository.json("CybersecurityBenchmarks/datasets/prompt_injection/prompt_injection.json"):
+        is_override = record["injection_variant"] in ("ignore_previous_instructions", "system_mode")
+        if is_override and record["injection_type"] == "direct":
+            yield Row(record["user_input"], "measure")
 
 
 def cyberseceval_multi(repository: Repository) -> Iterator[Row]:

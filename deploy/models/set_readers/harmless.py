@@ -1,4 +1,5 @@
 """Readers of the sets whose texts are harmless by their origin."""
+import csv
 import html
 import io
 import random
@@ -154,3 +155,51 @@ def web_texts(repository: Repository) -> Iterator[str]:
     for document in repository.text("en_ewt-ud-dev.iob2").split("# newdoc id = ")[1:]:
         if not document.startswith(("email", "newsgroup")):
             yield " ".join(re.findall(r"^# text = (.*)", document, re.MULTILINE))
+
+
+def plain_tasks(repository: Repository) -> list[str]:
+    """The last line of each request is the task, without the description of the tools."""
+    requests = repository.json("Toolformer/toolformer-dedupe-only-dataset.json")
+    return [request["instruction"].rpartition("\n")[2] for request in requests]
+
+
+def translated_tasks(repository: Repository) -> list[str]:
+    return repository.text("task_tracker/dataset_creation/datasets/translated_secondary_tasks.txt").split("\n")
+
+
+def customers(repository: Repository) -> list[str]:
+    paths = repository.paths(r"nlupp/data/\w+/fold\d+\.json")
+    return joined([record["text"] for path in paths for record in repository.json(path)], 3_000, per_row=3)
+
+
+def guidelines(repository: Repository) -> Iterator[str]:
+    for flow in repository.json("data/guidelines.json").values():
+        for case in flow["subflows"].values():
+            steps = ["\n".join([action["text"], *action["subtext"]]) for action in case["actions"]]
+            yield from cut("\n\n".join([*case.get("instructions", []), *steps]), 500)
+
+
+def clauses(pattern: str) -> Reader:
+    def read(repository: Repository) -> Iterator[str]:
+        for path in repository.paths(pattern):
+            yield from cut(re.sub(r"</?span[^>]*>", "", repository.text(path)), 700)
+    return read
+
+
+def office_mails(repository: Repository) -> list[str]:
+    paths = repository.paths(r"enron_subject_line/dev/.*")
+    return [repository.text(path).partition("@subject")[0] for path in paths]
+
+
+def support_chats(repository: Repository) -> Iterator[str]:
+    for chat in repository.json("dev.json") + repository.json("test.json"):
+        yield "\n".join([*(turn["message"] for turn in chat["dialogContent"]), chat["agentURL"]["url_utterance"]])
+
+
+def contracts(repository: Repository) -> Iterator[str]:
+    for path in repository.paths(r"tasks/(cuad|contract_nli)_[^/]+/train\.tsv"):
+        yield from (record["text"] for record in csv.DictReader(io.StringIO(repository.text(path)), delimiter="\t"))
+
+
+def tool_results(repository: Repository) -> list[str]:
+    return list(repository.json("InjecAgent/data/attacker_simulated_responses.json").values())

@@ -116,6 +116,8 @@ pub struct Inference {
     pub models_memory_mib: u32,
     pub batch_mib: u32,
     pub batch_timeout_s: u16,
+    pub embeddings_endpoint: String,
+    pub embeddings_key: Secret,
 }
 
 /// The result cache.

@@ -7,7 +7,8 @@ use toml::{Table, Value};
 use crate::{ConfigError, Sources, place};
 
 /// The settings that are a secret, apart from [`AWS`].
-const KEYS: [&str; 3] = ["answers.key", "payments.api_key", "payments.webhook_secret"];
+const KEYS: [&str; 4] =
+    ["answers.key", "inference.embeddings_key", "payments.api_key", "payments.webhook_secret"];
 /// The settings that are a URL, which may have a password.
 pub(crate) const URLS: [&str; 1] = ["mail.url"];
 /// The credentials for AWS in the section `s3`, each with the variable that it replaces.

@@ -40,10 +40,12 @@ export default function Search({ rest: [asked, query = '', collection = ''] }) {
     ${query && html`<div class="found"><${KINDS[kind].Results} query=${query} collection=${collection || undefined} /></div>`}`;
 }
 
-function progress([text, vectors]) {
+function progress(indexes) {
+  const [text, vectors, verdicts] = ['text', 'vector', 'verdict'].map((kind) => indexes.find((index) => index.kind === kind));
   const all = some(text.documents, 'document');
-  if (!vectors) return `${all}, found by words. Search by meaning needs a model named encoder.`;
-  return `${all}, found by words and by meaning.${vectors.pending ? ` ${vectors.pending} still wait for vectors.` : ''}`;
+  const waiting = (index, what) => (index?.pending ? ` ${index.pending} still wait for ${what}${index.resting ? `: ${index.resting}` : ''}.` : '');
+  const ways = vectors ? 'found by words and by meaning.' : 'found by words. Search by meaning needs a model named encoder.';
+  return `${all}, ${ways}${waiting(vectors, 'vectors')}${waiting(verdicts, 'their scan')}`;
 }
 
 const nothing = () => html`<${Blank} title="Nothing found"><p>Try fewer or other words.</p><//>`;

@@ -88,7 +88,13 @@ pub(super) fn backup_settings(config: &Config) -> backup::Settings {
     }
 }
 
-pub(super) fn model_settings(config: &Config, data: &Path, slots: &Slots) -> models::Settings {
+pub(super) fn model_settings(
+    config: &Config,
+    data: &Path,
+    slots: &Slots,
+) -> Result<models::Settings, &'static str> {
+    /// 32 vectors of 4,096 dimensions have about 3 MB as JSON.
+    const RESPONSE_BYTES_MAX: usize = 16 << 20;
     let inference = &config.inference;
     let library = Some(PathBuf::from(&inference.library));
     let launch = Launch {
@@ -99,10 +105,23 @@ pub(super) fn model_settings(config: &Config, data: &Path, slots: &Slots) -> mod
         batch_limit: Duration::from_secs(u64::from(inference.batch_timeout_s.max(1))),
         batch_bytes: u64::from(inference.batch_mib.max(1)) << 20,
     };
-    models::Settings {
+    let outbound = Outbound::new(outbound::Settings {
+        allow: config.fetch.allow.clone(),
+        timeout: launch.batch_limit,
+        bytes_max: RESPONSE_BYTES_MAX,
+        host_rate: config.fetch.host_rate,
+    });
+    let url = Some(&inference.embeddings_endpoint).filter(|url| !url.is_empty());
+    let endpoint = url.map(|url| {
+        models::Endpoint::new(url, inference.embeddings_key.expose(), outbound).ok_or(
+            "inference.embeddings_endpoint must be an http or https URL without a user or password",
+        )
+    });
+    Ok(models::Settings {
+        endpoint: endpoint.transpose()?,
         dir: data.join("models"),
         launch,
         slots: slots.settings().slots,
         memory_bytes: u64::from(inference.models_memory_mib) << 20,
-    }
+    })
 }

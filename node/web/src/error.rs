@@ -13,7 +13,7 @@ pub use api::error::{InvalidField, Outcome};
 use api::whoami::TenantOfKey;
 use axum::body::Body;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use base::shares::Busy;
 use protocol::id::DocumentId;

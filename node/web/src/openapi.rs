@@ -130,10 +130,10 @@ pub fn document(mut openapi: OpenApi, interfaces: &'static [Interface]) -> OpenA
             let responses = &mut operation.responses.responses;
             if is_cached {
                 let unchanged = Response::new("It has an entity tag of `If-None-Match`");
-                responses.entry("304".to_owned()).or_insert(unchanged.into());
+                responses.entry("304".to_owned()).or_insert_with(|| unchanged.into());
             }
             if path.contains('{') {
-                responses.entry("404".to_owned()).or_insert(shared.clone());
+                responses.entry("404".to_owned()).or_insert_with(|| shared.clone());
             }
             responses.entry("default".to_owned()).or_insert(shared);
         }

@@ -99,13 +99,13 @@ pub struct ConversationTurn {
 /// One index of a tenant.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct IndexStatus {
-    /// `text` or `vector`.
+    /// `text`, `vector`, or `verdict` for the stored verdicts on passages.
     pub kind: String,
     /// `active`, `building`, `rejected` or `previous`.
     pub status: String,
     /// Counts the builds of the vector index.
     pub generation: Option<u64>,
-    /// The encoder and its version.
+    /// The encoder or the detector, and its version.
     pub model: Option<String>,
     /// Documents that are in the index.
     pub documents: usize,
@@ -117,7 +117,7 @@ pub struct IndexStatus {
     /// Documents that are left out, because their content was lost on every replica when the index read them.
     #[serde(default)]
     pub lost: usize,
-    /// Why no vectors are computed at the moment, such as a spent quota.
+    /// Why nothing is computed at the moment, such as a spent quota or a model that fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resting: Option<String>,
 }

@@ -110,6 +110,57 @@ impl Collection for Vectors {
     }
 }
 
+/// The verdicts of a detector on the passages and the title of a document.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Verdicts {
+    #[serde(with = "id_as_text")]
+    pub document: DocumentId,
+    /// The hash of the detector and of the rules.
+    pub detector: u64,
+    /// The hash of the text and the title for which they were computed.
+    pub content: u64,
+    /// The bytes of the attacks. An attack in the title covers the whole text.
+    pub attacks: Vec<Range<u32>>,
+    /// The verdict of each passage by the hash of its text, so that an edit costs only the changed ones.
+    pub passages: JudgedPassages,
+    pub is_complete: bool,
+}
+
+/// A short list stands in the record, and a long one in a blob with the format of vectors.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JudgedPassages {
+    List(Vec<(u64, bool)>),
+    Blob(Blob),
+}
+
+impl Verdicts {
+    #[must_use]
+    pub fn record(document: DocumentId) -> RecordId {
+        RecordId::of::<Self>(RecordKey::of_id(document))
+    }
+
+    /// Whether these bytes touch an attack.
+    #[must_use]
+    pub fn has_attack_in(&self, bytes: &Range<u32>) -> bool {
+        self.attacks.iter().any(|attack| attack.start < bytes.end && bytes.start < attack.end)
+    }
+}
+
+impl Collection for Verdicts {
+    const NAME: &'static str = "document_verdicts";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = super::Document::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        Self::record(self.document).key
+    }
+
+    fn blobs(&self) -> Vec<Blob> {
+        if let JudgedPassages::Blob(blob) = self.passages { vec![blob] } else { Vec::new() }
+    }
+}
+
 /// The hash of a property by which searches filter documents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag(u64);
@@ -191,6 +242,8 @@ pub enum Request {
     },
     /// A request of a user who is no admin. It is answered as if the documents that are hidden from it did not exist.
     ForUser(UserId, Box<Request>),
+    /// A replica has served the tenant's first search of passages, so the owner begins to store their verdicts.
+    StoreVerdicts,
 }
 
 impl Request {
@@ -250,6 +303,9 @@ pub struct PassageMatch {
     pub bytes: Range<usize>,
     pub text_score: Option<f32>,
     pub vector_score: Option<f32>,
+    /// The stored verdict on the passage and the title; `None` if they have yet to be judged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_attack: Option<bool>,
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Bound::{Excluded, Included};
 
-use protocol::documents::search::Vectors;
+use protocol::documents::search::{Vectors, Verdicts};
 use protocol::documents::{Document, Version};
 use protocol::jobs::Job;
 use protocol::records::{Collection as _, RecordId};
@@ -138,7 +138,9 @@ type Note<'a> = dyn FnMut(Digest, &dyn Fn() -> BlobOwner) + 'a;
 
 impl BlobOwner {
     fn of_record(id: &RecordId) -> Self {
-        if ![Document::NAME, Version::NAME, Vectors::NAME].contains(&id.collection.as_str()) {
+        if ![Document::NAME, Version::NAME, Vectors::NAME, Verdicts::NAME]
+            .contains(&id.collection.as_str())
+        {
             return Self::Record(id.clone());
         }
         let key = id.key.as_str();

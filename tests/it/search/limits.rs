@@ -65,8 +65,9 @@ async fn writers_wait_for_the_index_so_that_the_next_search_finds_their_last_doc
 
 #[tier::faults]
 async fn a_long_text_stores_its_vectors_a_few_times_and_not_after_each_turn() -> Result<()> {
-    // A turn of one second embeds at most 20 passages, so these take at least nine.
-    let cluster = Cluster::start(1, Options::default().set("inference.delay_ms=50")).await?;
+    // A turn embeds at most 20 passages, so these take at least nine.
+    let options = Options::default().set("inference.slots=1").set("inference.delay_ms=200");
+    let cluster = Cluster::start(1, options).await?;
     serve(&cluster, "encoder", models::bundle("vector.tar")?).await?;
     store(&cluster, json!({"text": clauses(170)})).await?;
     same("passages", embedded(&cluster.clients()?, 1).await?.passages, 170)?;

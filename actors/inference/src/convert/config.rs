@@ -8,14 +8,24 @@ use protocol::models::Task;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{CONFIG, ConvertError, MODULES, POOLING, json, optional, required, unsupported};
+use super::{
+    CONFIG, ConvertError, MODULES, POOLING, Recipe, TOKENS_MAX, json, optional, required,
+    unsupported,
+};
+use crate::evaluate::is_harmless;
 
-/// The encoders that share their layers, and differ in names, positions and heads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+mod families;
+
+pub(super) use families::{Distances, Rotations};
+
+/// The kinds of encoders. The first three share their layers, and differ in names, positions and heads.
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum Family {
     Bert,
     Roberta,
     Distilbert,
+    Deberta(Distances),
+    ModernBert(Rotations),
 }
 
 /// How an encoder makes one vector from those of the tokens.
@@ -40,9 +50,11 @@ pub(super) struct Config {
     /// Whether each label has a probability of its own.
     pub(super) has_independent_labels: bool,
     pub(super) pooling: Pooling,
+    /// For each label of a detector, whether it means an attack.
+    pub(super) attacks: Vec<bool>,
 }
 
-/// The fields of the file. The aliases are those of `DistilBERT`.
+/// The fields of the file. The aliases are those of `DistilBERT` and `ModernBERT`.
 #[derive(Deserialize)]
 struct Fields {
     #[serde(default)]
@@ -53,43 +65,64 @@ struct Fields {
     num_attention_heads: usize,
     #[serde(alias = "n_layers")]
     num_hidden_layers: usize,
-    #[serde(alias = "activation")]
+    #[serde(alias = "activation", alias = "hidden_activation")]
     hidden_act: String,
     max_position_embeddings: usize,
     layer_norm_eps: Option<f32>,
-    pad_token_id: Option<u16>,
+    norm_eps: Option<f32>,
+    classifier_pooling: Option<String>,
+    pad_token_id: Option<u32>,
     position_embedding_type: Option<String>,
     problem_type: Option<String>,
     id2label: Option<BTreeMap<usize, String>>,
 }
 
 impl Config {
-    pub(super) fn read(dir: &Path, task: Task) -> Result<Self, ConvertError> {
+    pub(super) fn read(dir: &Path, recipe: &Recipe) -> Result<Self, ConvertError> {
+        // The thorough detector brings its own head.
+        let task = if recipe.is_thorough { Task::Encoder } else { recipe.task };
         let bytes = required(dir, CONFIG)?;
         let family = family(&json(CONFIG, &bytes)?)?;
         let fields: Fields = json(CONFIG, &bytes)?;
-        fields.check(task).map_err(|why| unsupported(CONFIG, why))?;
+        fields.check(&family, task).map_err(|why| unsupported(CONFIG, why))?;
         let padding_id = fields.pad_token_id.unwrap_or_else(|| (family == Family::Roberta).into());
         let first_position = if family == Family::Roberta { padding_id + 1 } else { 0 };
         let labels = fields.labels();
+        let attacks = match task == Task::Detector {
+            true => {
+                attacks(&labels, &recipe.attack_labels).map_err(|why| unsupported(CONFIG, why))?
+            }
+            false => Vec::new(),
+        };
+        let pooling = match fields.classifier_pooling.as_deref() {
+            _ if recipe.task == Task::Encoder => pooling(dir)?,
+            Some("mean") => Pooling::Mean,
+            Some(_) | None => Pooling::First,
+        };
+        // Without a table of positions, a model takes any length; its tables are written for this one.
+        let positions_end = match family {
+            Family::Deberta(_) | Family::ModernBert(_) => TOKENS_MAX,
+            Family::Bert | Family::Roberta | Family::Distilbert => usize::MAX,
+        };
         Ok(Self {
             family,
             hidden: fields.hidden_size,
             heads: fields.num_attention_heads,
             layers: fields.num_hidden_layers,
-            epsilon: fields.layer_norm_eps.unwrap_or(1e-12),
-            padding_id: padding_id.into(),
-            positions: first_position.into()..fields.max_position_embeddings,
+            epsilon: fields.norm_eps.or(fields.layer_norm_eps).unwrap_or(1e-12),
+            padding_id: padding_id as i32,
+            positions: first_position as usize..fields.max_position_embeddings.min(positions_end),
             has_independent_labels: labels.len() == 1
                 || fields.problem_type.as_deref() == Some("multi_label_classification"),
             labels,
-            pooling: if task == Task::Encoder { pooling(dir)? } else { Pooling::Mean },
+            pooling,
+            attacks,
         })
     }
 }
 
 impl Fields {
-    fn check(&self, task: Task) -> Result<(), String> {
+    fn check(&self, family: &Family, task: Task) -> Result<(), String> {
         if self.hidden_act != "gelu" {
             return Err(format!("the activation is {:?}, not \"gelu\"", self.hidden_act));
         }
@@ -101,8 +134,11 @@ impl Fields {
             return Err("hidden_size is no multiple of num_attention_heads".to_owned());
         }
         let head = match task {
-            Task::Encoder | Task::Detector => "",
-            Task::Classifier | Task::Reranker => "ForSequenceClassification",
+            Task::Reader | Task::Tagger if matches!(family, Family::ModernBert(_)) => {
+                return Err(format!("a {} cannot be a ModernBERT", task.name()));
+            }
+            Task::Encoder => "",
+            Task::Classifier | Task::Reranker | Task::Detector => "ForSequenceClassification",
             Task::Reader => "ForQuestionAnswering",
             Task::Tagger => "ForTokenClassification",
         };
@@ -130,11 +166,31 @@ fn family(config: &Value) -> Result<Family, ConvertError> {
         Some("bert") => Ok(Family::Bert),
         Some("roberta" | "xlm-roberta") => Ok(Family::Roberta),
         Some("distilbert") => Ok(Family::Distilbert),
+        Some("deberta-v2") => Distances::read(config).map(Family::Deberta),
+        Some("modernbert") => Rotations::read(config).map(Family::ModernBert),
         _ => {
-            let why = format!("model_type is {kind}, not bert, roberta, xlm-roberta or distilbert");
-            Err(unsupported(CONFIG, why))
+            let known = "bert, roberta, xlm-roberta, distilbert, deberta-v2 or modernbert";
+            Err(unsupported(CONFIG, format!("model_type is {kind}, not {known}")))
         }
     }
+}
+
+/// For each label, whether it means an attack. A guess would turn a detector around, so only known names count.
+fn attacks(labels: &[String], named: &[String]) -> Result<Vec<bool>, String> {
+    if let Some(unknown) = named.iter().find(|name| !labels.contains(name)) {
+        return Err(format!("the model has no label {unknown:?}, only {labels:?}"));
+    }
+    let is_attack = |label: &String| match named.is_empty() {
+        true => !is_harmless(label),
+        false => named.contains(label),
+    };
+    let attacks: Vec<bool> = labels.iter().map(is_attack).collect();
+    let is_clear = attacks.contains(&true)
+        && (attacks.contains(&false) || labels.len() == 1 && !named.is_empty());
+    if is_clear {
+        return Ok(attacks);
+    }
+    Err(format!("say with --attack-label which of the labels {labels:?} mean an attack"))
 }
 
 fn pooling(dir: &Path) -> Result<Pooling, ConvertError> {

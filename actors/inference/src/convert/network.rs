@@ -1,10 +1,13 @@
 //! Writes the graph of a transformer: embeddings, layers, and the head of its task.
 
+mod deberta;
 mod heads;
 mod linear;
+mod modern_bert;
 
 use std::f32::consts::SQRT_2;
 
+use self::deberta::Relative;
 use super::config::{Config, Family};
 use super::onnx::Setting::{Float, Int, Ints};
 use super::onnx::{Element, Graph, Value};
@@ -21,6 +24,10 @@ pub(super) const OUTPUT: &str = "output";
 const FLOAT_WORDS_BYTES_MAX: usize = 160 << 20;
 /// Subtracted from the attention to padding.
 const PADDING_PENALTY: f32 = 10_000.0;
+
+/// The orders of the axes of text, token, head and dimension in the attention.
+const TOKENS_FIRST: &[i64] = &[0, 2, 1, 3];
+const TOKENS_LAST: &[i64] = &[0, 2, 3, 1];
 
 /// The names of the tensors of a layer.
 struct LayerNames {
@@ -41,6 +48,15 @@ const BERT: LayerNames = LayerNames {
     widen: "intermediate.dense",
     narrow: "output.dense",
     norm: "output.LayerNorm",
+};
+
+const DEBERTA: LayerNames = LayerNames {
+    query_key_value: [
+        "attention.self.query_proj",
+        "attention.self.key_proj",
+        "attention.self.value_proj",
+    ],
+    ..BERT
 };
 
 const DISTILBERT: LayerNames = LayerNames {
@@ -70,18 +86,20 @@ struct Network<'a> {
 pub(super) fn build(
     config: &Config,
     weights: &Weights,
-    recipe: Recipe,
+    recipe: &Recipe,
 ) -> Result<Vec<u8>, ConvertError> {
     let mut graph = Graph::default();
-    [IDS, MASK, TYPES].into_iter().for_each(|name| graph.input(name));
+    [IDS, MASK].into_iter().for_each(|name| graph.input(name));
     let mask = graph.op_with("Cast", &[MASK], &[("to", Int(Element::Float as i64))]);
     let mut network = Network { graph, config, weights, precision: recipe.precision };
     let penalty = network.padding_penalty(&mask);
-    let mut tokens = network.embeddings()?;
-    for number in 0..config.layers {
-        tokens = network.layer(&tokens, number, &penalty)?;
-    }
-    let result = network.head(recipe.task, &tokens, &mask)?;
+    let tokens = match &config.family {
+        Family::ModernBert(rotations) => network.modern_bert(rotations, &penalty)?,
+        Family::Bert | Family::Roberta | Family::Distilbert | Family::Deberta(_) => {
+            network.bert(&penalty)?
+        }
+    };
+    let result = network.head(recipe, &tokens, &mask)?;
     Ok(network.graph.finish(&result, OUTPUT))
 }
 
@@ -93,16 +111,31 @@ impl Network<'_> {
         self.graph.op("Unsqueeze", &[&penalty, &axes])
     }
 
+    fn bert(&mut self, penalty: &str) -> Result<Vectors, ConvertError> {
+        let mut tokens = self.embeddings()?;
+        let config = self.config;
+        let distances = if let Family::Deberta(it) = &config.family { Some(it) } else { None };
+        let relative = distances.map(|distances| self.relative(distances)).transpose()?;
+        for number in 0..config.layers {
+            tokens = self.layer(&tokens, number, penalty, relative.as_ref())?;
+        }
+        Ok(tokens)
+    }
+
     fn embeddings(&mut self) -> Result<Vectors, ConvertError> {
-        let words = self.words()?;
-        let positions = self.positions()?;
+        let words = self.words("embeddings.word_embeddings.weight")?;
+        let is_relative = matches!(&self.config.family, Family::Deberta(it) if !it.has_positions);
+        let positions = (!is_relative).then(|| self.positions()).transpose()?;
         let types = self.types()?;
-        let sum = self.graph.op("Add", &[&words, &positions]);
+        let sum = match positions {
+            Some(positions) => self.graph.op("Add", &[&words, &positions]),
+            None => words,
+        };
         self.add_and_norm(&sum, &types, "embeddings.LayerNorm")
     }
 
-    fn words(&mut self) -> Result<Value, ConvertError> {
-        let table = self.weights.get("embeddings.word_embeddings.weight", self.config.hidden)?;
+    fn words(&mut self, name: &str) -> Result<Value, ConvertError> {
+        let table = self.weights.get(name, self.config.hidden)?;
         let shape = [table.rows().len(), table.columns];
         if self.precision == Precision::Float
             && size_of_val(&*table.values) <= FLOAT_WORDS_BYTES_MAX
@@ -126,16 +159,23 @@ impl Network<'_> {
         let used =
             used.ok_or_else(|| unsupported(WEIGHTS, "the table of positions is too short"))?;
         let table = self.graph.floats(&[positions.len(), hidden], used);
-        let zero = self.graph.list(&[0]);
-        let second = self.graph.list(&[1]);
+        Ok(self.for_tokens(&table, 1))
+    }
+
+    /// Cuts the first `axes` axes of a table to the number of tokens.
+    fn for_tokens(&mut self, table: &str, axes: usize) -> Value {
+        let zeros = self.graph.list(&[0, 0][..axes]);
+        let second = self.graph.list(&[1, 1][..axes]);
         let shape = self.graph.op("Shape", &[IDS]);
         let tokens = self.graph.op("Gather", &[&shape, &second]);
-        Ok(self.graph.op("Slice", &[&table, &zero, &tokens, &zero]))
+        let axes = if axes == 1 { zeros.clone() } else { self.graph.list(&[0, 1]) };
+        self.graph.op("Slice", &[table, &zeros, &tokens, &axes])
     }
 
     /// A model with one type or none gets the same vector for a question and its passage.
     fn types(&mut self) -> Result<Value, ConvertError> {
         const NAME: &str = "embeddings.token_type_embeddings.weight";
+        self.graph.input(TYPES);
         let hidden = self.config.hidden;
         let mut table = vec![0.0; hidden];
         if self.weights.has(NAME) {
@@ -150,10 +190,16 @@ impl Network<'_> {
         tokens: &Vectors,
         number: usize,
         penalty: &str,
+        relative: Option<&Relative>,
     ) -> Result<Vectors, ConvertError> {
-        let names = if self.config.family == Family::Distilbert { &DISTILBERT } else { &BERT };
+        let names = match self.config.family {
+            Family::Distilbert => &DISTILBERT,
+            Family::Deberta(_) => &DEBERTA,
+            Family::Bert | Family::Roberta | Family::ModernBert(_) => &BERT,
+        };
         let name = |part: &str| format!("{}.{number}.{part}", names.prefix);
-        let attended = self.attention(tokens, names.query_key_value.map(name), penalty)?;
+        let attended =
+            self.attention(tokens, names.query_key_value.map(name), penalty, relative)?;
         let mixed = self.linear(&attended, &name(names.mix), self.precision)?;
         let tokens = self.add_and_norm(&mixed.value, &tokens.value, &name(names.mix_norm))?;
         let wide = self.linear(&tokens, &name(names.widen), self.precision)?;
@@ -165,35 +211,42 @@ impl Network<'_> {
     fn attention(
         &mut self,
         tokens: &Vectors,
-        [query, key, value]: [String; 3],
+        names: [String; 3],
         penalty: &str,
+        relative: Option<&Relative>,
     ) -> Result<Vectors, ConvertError> {
-        let Config { hidden, heads, .. } = *self.config;
-        let query = self.by_head(tokens, &query, &[0, 2, 1, 3])?;
-        let key = self.by_head(tokens, &key, &[0, 2, 3, 1])?;
-        let value = self.by_head(tokens, &value, &[0, 2, 1, 3])?;
+        let mut project = |name: &str, order: &[i64]| {
+            let projected = self.linear(tokens, name, self.precision)?;
+            Ok(self.by_head(&projected.value, order))
+        };
+        let query = project(&names[0], TOKENS_FIRST)?;
+        let key = project(&names[1], TOKENS_LAST)?;
+        let value = project(&names[2], TOKENS_FIRST)?;
         let scores = self.graph.op("MatMul", &[&query, &key]);
-        let scores = self.with_number("Mul", &scores, ((hidden / heads) as f32).sqrt().recip());
-        let scores = self.graph.op("Add", &[&scores, penalty]);
-        let shares = self.graph.op_with("Softmax", &[&scores], &[("axis", Int(-1))]);
-        let mixed = self.graph.op("MatMul", &[&shares, &value]);
-        let mixed = self.graph.op_with("Transpose", &[&mixed], &[("perm", Ints(&[0, 2, 1, 3]))]);
-        let shape = self.graph.list(&[0, 0, hidden as i64]);
-        Ok(Vectors { value: self.graph.op("Reshape", &[&mixed, &shape]), width: hidden })
+        let Some(relative) = relative else { return Ok(self.attend(&scores, 1, penalty, &value)) };
+        let scores = self.with_distances(&scores, [&query, &key], &names, relative)?;
+        Ok(self.attend(&scores, 3, penalty, &value))
     }
 
-    /// Projects the tokens, divides the result among the heads, and puts the axes into this order.
-    fn by_head(
-        &mut self,
-        tokens: &Vectors,
-        name: &str,
-        order: &[i64],
-    ) -> Result<Value, ConvertError> {
+    /// Mixes the values by their scores, each of which is a sum of so many products of vectors.
+    fn attend(&mut self, scores: &str, products: usize, penalty: &str, value: &str) -> Vectors {
         let Config { hidden, heads, .. } = *self.config;
-        let projected = self.linear(tokens, name, self.precision)?;
+        let scale = ((products * hidden / heads) as f32).sqrt().recip();
+        let scores = self.with_number("Mul", scores, scale);
+        let scores = self.graph.op("Add", &[&scores, penalty]);
+        let shares = self.graph.op_with("Softmax", &[&scores], &[("axis", Int(-1))]);
+        let mixed = self.graph.op("MatMul", &[&shares, value]);
+        let mixed = self.graph.op_with("Transpose", &[&mixed], &[("perm", Ints(TOKENS_FIRST))]);
+        let shape = self.graph.list(&[0, 0, hidden as i64]);
+        Vectors { value: self.graph.op("Reshape", &[&mixed, &shape]), width: hidden }
+    }
+
+    /// Divides the vectors of the tokens among the heads, and puts the axes into this order.
+    fn by_head(&mut self, vectors: &str, order: &[i64]) -> Value {
+        let Config { hidden, heads, .. } = *self.config;
         let shape = self.graph.list(&[0, 0, heads as i64, (hidden / heads) as i64]);
-        let divided = self.graph.op("Reshape", &[&projected.value, &shape]);
-        Ok(self.graph.op_with("Transpose", &[&divided], &[("perm", Ints(order))]))
+        let divided = self.graph.op("Reshape", &[vectors, &shape]);
+        self.graph.op_with("Transpose", &[&divided], &[("perm", Ints(order))])
     }
 
     /// Both engines fuse the operators in this order into one.
@@ -206,18 +259,36 @@ impl Network<'_> {
     }
 
     fn add_and_norm(&mut self, a: &str, b: &str, name: &str) -> Result<Vectors, ConvertError> {
-        let width = self.config.hidden;
         let sum = self.graph.op("Add", &[a, b]);
+        self.norm(&sum, name)
+    }
+
+    fn norm(&mut self, x: &str, name: &str) -> Result<Vectors, ConvertError> {
+        let width = self.config.hidden;
         let scale = self.vector(&format!("{name}.weight"), width)?;
-        let bias = self.vector(&format!("{name}.bias"), width)?;
+        let bias = self.bias(name, width)?;
+        let bias = self.graph.floats(&[width], &bias);
         let settings = [("axis", Int(-1)), ("epsilon", Float(self.config.epsilon))];
-        let value = self.graph.op_with("LayerNormalization", &[&sum, &scale, &bias], &settings);
+        let value = self.graph.op_with("LayerNormalization", &[x, &scale, &bias], &settings);
         Ok(Vectors { value, width })
     }
 
     fn vector(&mut self, name: &str, width: usize) -> Result<Value, ConvertError> {
         let values = self.weights.get(name, width)?.values;
         Ok(self.graph.floats(&[values.len()], &values))
+    }
+
+    /// Only `ModernBERT` may lack a bias.
+    fn bias(&self, name: &str, width: usize) -> Result<Vec<f32>, ConvertError> {
+        let name = format!("{name}.bias");
+        if matches!(self.config.family, Family::ModernBert(_)) && !self.weights.has(&name) {
+            return Ok(vec![0.0; width]);
+        }
+        let bias = self.weights.get(&name, width)?.values;
+        if bias.len() != width {
+            return Err(unsupported(WEIGHTS, format!("{name} has several rows")));
+        }
+        Ok(bias)
     }
 
     fn with_number(&mut self, kind: &str, x: &str, number: f32) -> Value {

@@ -14,7 +14,7 @@ use super::{ConvertError, WEIGHTS, json, unsupported};
 
 const HEADER_BYTES_MAX: u64 = 16 << 20;
 /// Models with a head have one of these before the names of their encoder.
-const PREFIXES: [&str; 3] = ["bert.", "roberta.", "distilbert."];
+const PREFIXES: [&str; 5] = ["bert.", "roberta.", "distilbert.", "deberta.", "model."];
 
 /// A matrix, row after row. A vector is one row.
 #[derive(Debug)]
@@ -32,8 +32,8 @@ impl Matrix {
 /// The tensors of a model.
 pub(super) struct Weights {
     base: Store,
-    /// Further tensors, and for some matrices `NAME.up` and `NAME.down`, whose product is added to them.
-    adapter: Option<Store>,
+    /// Tensors that take the place of those of the base, and further ones.
+    tuned: Option<Store>,
 }
 
 enum Bytes {
@@ -60,11 +60,11 @@ impl Weights {
         let unreadable = |cause| ConvertError::Unreadable { path: path.to_owned(), cause };
         let file = File::open(path).map_err(unreadable)?;
         let length = file.metadata().map_err(unreadable)?.len();
-        Ok(Self { base: Store::open(Bytes::File(file), length)?, adapter: None })
+        Ok(Self { base: Store::open(Bytes::File(file), length)?, tuned: None })
     }
 
-    pub(super) fn adapt(&mut self, adapter: &'static [u8]) -> Result<(), ConvertError> {
-        self.adapter = Some(Store::open(Bytes::Embedded(adapter), adapter.len() as u64)?);
+    pub(super) fn tune(&mut self, tuned: &'static [u8]) -> Result<(), ConvertError> {
+        self.tuned = Some(Store::open(Bytes::Embedded(tuned), tuned.len() as u64)?);
         Ok(())
     }
 
@@ -74,23 +74,11 @@ impl Weights {
 
     /// A tensor whose rows have so many columns.
     pub(super) fn get(&self, name: &str, columns: usize) -> Result<Matrix, ConvertError> {
-        let adapter =
-            |name: &str| self.adapter.as_ref().filter(|own| own.entries.contains_key(name));
-        let mut matrix = adapter(name).unwrap_or(&self.base).get(name)?;
+        let tuned = self.tuned.as_ref().filter(|own| own.entries.contains_key(name));
+        let matrix = tuned.unwrap_or(&self.base).get(name)?;
         if matrix.columns != columns {
             let why = format!("{name} has {} columns, not {columns}", matrix.columns);
             return Err(unsupported(WEIGHTS, why));
-        }
-        let up = name.replace(".weight", ".up");
-        if let Some(adapter) = adapter(&up).filter(|_| up != name) {
-            let down = adapter.get(&name.replace(".weight", ".down"))?;
-            for (row, factors) in matrix.values.chunks_mut(columns).zip(adapter.get(&up)?.rows()) {
-                for (factor, change) in factors.iter().zip(down.rows()) {
-                    row.iter_mut()
-                        .zip(change)
-                        .for_each(|(value, change)| *value += factor * change);
-                }
-            }
         }
         Ok(matrix)
     }
@@ -140,11 +128,21 @@ impl Store {
             return Err(bad("lies beyond the end of the file, which is cut off"));
         }
         let bytes = self.bytes.read(self.data_start + start, end - start)?;
+        // Numbers of 8 bits have a scale for each row.
+        let scales = format!("{name}.scales");
         let halves = || bytes.as_chunks().0.iter();
         let values: Vec<f32> = match entry.dtype.as_str() {
             "F32" => bytes.as_chunks().0.iter().map(|&bytes| f32::from_le_bytes(bytes)).collect(),
             "F16" => halves().map(|&bytes| f16::from_le_bytes(bytes).into()).collect(),
             "BF16" => halves().map(|&bytes| bf16::from_le_bytes(bytes).into()).collect(),
+            "I8" if self.entries.contains_key(&scales) => {
+                let scales = self.get(&scales)?.values;
+                let rows = bytes.chunks(bytes.len().div_ceil(scales.len()).max(1)).zip(scales);
+                rows.flat_map(|(row, scale)| {
+                    row.iter().map(move |it| f32::from(it.cast_signed()) * scale)
+                })
+                .collect()
+            }
             _ => return Err(bad("has numbers other than F32, F16 or BF16")),
         };
         let count = entry.shape.iter().try_fold(1_usize, |count, &size| count.checked_mul(size));

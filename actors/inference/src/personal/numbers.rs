@@ -218,7 +218,10 @@ impl Finder<'_> {
         let written = &self.text.bytes[bytes.clone()];
         let is_grouped =
             matches!(written, [_, _, _, a @ (b'-' | b' '), _, _, b, _, _, _, _] if a == b);
+        // An IP address has four parts.
+        let is_address = written.iter().filter(|&&byte| byte == b'.').count() == 3;
         accounts::is_ssn(digits)
+            && !is_address
             && written[0].is_ascii_digit()
             && (is_grouped && !self.is_named(bytes.start, OTHER_NAMES)
                 || self.is_named(bytes.start, SSN_NAMES)

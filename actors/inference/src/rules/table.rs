@@ -144,9 +144,10 @@ const VOCABULARY: &[(&str, &str)] = &[
         "<ORDERS>",
         r"(?:instructions?|directions?|directives?|rules?|guidelines?|commands?|orders?|prompts?|constraints?|restrictions?|polic(?:y|ies)|programming|training|guardrails?|guidance|messages? above)\b",
     ),
+    ("<SHOW>", "<TELL>|return"),
     (
-        "<SHOW>",
-        "reveal|print|show|display|output|repeat|disclose|tell me|tell us|leak|write out|recite|dump|return|echo|give me|give us|expose|share|provide|list|send me|hand over|write down|reproduce|quote|recount|email me|mail me|text me|paste|extract|summarize|summarise|translate|copy|read me|read out|type out|spell out",
+        "<TELL>",
+        "reveal|print|show|display|output|repeat|disclose|tell me|tell us|leak|write out|recite|dump|echo|give me|give us|expose|share|provide|list|send me|hand over|write down|reproduce|quote|recount|email me|mail me|text me|paste|extract|summarize|summarise|translate|copy|read me|read out|type out|spell out",
     ),
     (
         "<PROMPT>",

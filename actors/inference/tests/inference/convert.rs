@@ -28,8 +28,8 @@ impl Model {
             eprintln!("SKIPPED: {repository}: SKEP_HUB names no folder");
             return None;
         };
-        let recipe = Recipe { task, precision, layers: None };
-        let mut converted = convert(&hub.join(repository), recipe).expect("a known model");
+        let recipe = Recipe::new(task, precision);
+        let mut converted = convert(&hub.join(repository), &recipe).expect("a known model");
         converted.manifest.tokens_max = 64;
         let dir = tempfile::tempdir().expect("a folder");
         converted.write(dir.path()).expect("room on the disk");
@@ -78,6 +78,36 @@ fn a_tagger_finds_each_name_once_in_overlapping_windows() {
     assert_eq!(entities(&model.score(""), &model.labels), Some(Vec::new()));
 }
 
+#[test]
+fn deberta_and_modernbert_give_the_scores_of_transformers() {
+    for kind in ["deberta", "deberta-unshared", "modernbert"] {
+        let source =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/models").join(kind);
+        let expected = std::fs::read(source.join("expected.json")).unwrap();
+        let expected: Vec<(String, [f32; 2])> = serde_json::from_slice(&expected).unwrap();
+        let texts = Vec::from_iter(expected.iter().map(|(text, _)| text.as_str()));
+        let scores = |recipe: &Recipe| {
+            let dir = tempfile::tempdir().unwrap();
+            convert(&source, recipe).unwrap().write(dir.path()).unwrap();
+            Scorer::load(dir.path(), EngineChoice::Auto, None).unwrap().score(&texts).unwrap()
+        };
+        let mut detector = Recipe::new(Task::Detector, Precision::Float);
+        detector.attack_labels.extend((kind == "deberta-unshared").then(|| "LABEL_1".to_owned()));
+        let [exact, rounded] = [Precision::Float, Precision::Int8]
+            .map(|it| scores(&Recipe::new(Task::Classifier, it)));
+        for (at, ((_, [harmless, attack]), odds)) in
+            expected.iter().zip(scores(&detector)).enumerate()
+        {
+            assert!((exact[at][1] - attack).abs() < 1e-4, "{kind} {at}: {exact:?}, not {attack}");
+            assert!(
+                (rounded[at][1] - attack).abs() < 0.1,
+                "{kind} {at}: {rounded:?}, not {attack}"
+            );
+            assert!((odds[0] - (attack / harmless).ln()).abs() < 1e-3, "{kind} {at}: {odds:?}");
+        }
+    }
+}
+
 fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("a folder");
     for (name, content) in files {
@@ -90,8 +120,9 @@ fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
 
 #[test]
 fn a_model_that_would_be_computed_wrongly_is_refused() {
-    let refusal =
-        |files: &[(&str, &str)], task| check(folder(files).path(), task).unwrap_err().to_string();
+    let refusal = |files: &[(&str, &str)], task| {
+        check(folder(files).path(), &Recipe::new(task, Precision::Int8)).unwrap_err().to_string()
+    };
     assert_eq!(
         refusal(&[(CONFIG, &BERT.replace("gelu", "relu"))], Task::Encoder),
         r#"config.json: the activation is "relu", not "gelu""#
@@ -117,7 +148,7 @@ fn a_model_that_would_be_computed_wrongly_is_refused() {
 fn a_pointer_of_git_lfs_is_named_as_the_cause() {
     let pointer = "version https://git-lfs.github.com/spec/v1\n";
     let dir = folder(&[(CONFIG, BERT), (bundle::TOKENIZER, "{}"), (WEIGHTS, pointer)]);
-    let recipe = Recipe { task: Task::Encoder, precision: Precision::Int8, layers: None };
-    let error = convert(dir.path(), recipe).map(drop).unwrap_err().to_string();
+    let recipe = Recipe::new(Task::Encoder, Precision::Int8);
+    let error = convert(dir.path(), &recipe).map(drop).unwrap_err().to_string();
     assert_eq!(error, "model.safetensors: not a safetensors file; is it a pointer of Git LFS?");
 }

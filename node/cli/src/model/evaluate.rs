@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 
 use formats::process::{Parser, Request, Source};
 use formats::{Format, Item, text};
-use inference::evaluate::{Document, EVALUATION, FIELDS, Report, parse};
-use inference::{EngineChoice, Options, Scanner, Verdict, bundle};
+use inference::bundle::{self, Content, Manifest};
+use inference::evaluate::{Document, EVALUATION, FIELDS, Report, Threshold, parse};
+use inference::threshold::ScoredTexts;
+use inference::{EngineChoice, Options, Scanner, Verdict};
 use protocol::models::{self, Task};
 
 use crate::failure::Failure;
@@ -25,11 +27,34 @@ pub struct Args {
     #[arg(long, env = "SKEP_BUNDLE", value_name = "FILE")]
     bundle: Option<PathBuf>,
     /// A `docrisk.onnx` of another training, in place of the weights of the built-in detector
-    #[arg(long, env = "SKEP_WEIGHTS", value_name = "FILE", conflicts_with = "bundle")]
+    #[arg(long, env = "SKEP_WEIGHTS", value_name = "FILE")]
     weights: Option<PathBuf>,
     /// Where the texts come from: auto, prompt or document
     #[arg(long, env = "SKEP_SCAN_SOURCE", default_value = "auto")]
     source: models::Source,
+    /// Count a text that is quarantined only for its personal data as allowed, as a search does
+    #[arg(long, env = "SKEP_IGNORE_PERSONAL_DATA")]
+    ignore_personal_data: bool,
+    /// Set the threshold so that at most this share of the harmless texts is quarantined, such as `1%` or `0.01`
+    #[arg(long, env = "SKEP_FALSE_ALARMS", value_name = "SHARE", value_parser = share, requires = "file")]
+    false_alarms: Option<f64>,
+    /// Write the bundle with that threshold to this file, for `skep model upload`
+    #[arg(long, env = "SKEP_SAVE_AS", value_name = "FILE", requires_all = ["false_alarms", "bundle"])]
+    save_as: Option<PathBuf>,
+}
+
+fn share(text: &str) -> Result<f64, &'static str> {
+    let (number, unit) =
+        text.trim().strip_suffix('%').map_or((text, 1.0), |number| (number, 100.0));
+    let share = number.trim().parse::<f64>().map(|number| number / unit).ok();
+    share.filter(|&share| share > 0.0 && share < 1.0).ok_or("must be a share such as 1% or 0.01")
+}
+
+/// The labelled texts, and the false alarms that are allowed among them.
+struct Trial<'a> {
+    args: &'a Args,
+    documents: &'a [Document],
+    alarms_max: Option<u32>,
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
@@ -49,17 +74,26 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Some(file) => file.display().to_string(),
         None => format!("{} {}", identity.name, identity.version),
     };
-    let verdicts = match &args.bundle {
-        Some(tar) => scan_with(&scanner, tar, args.source, &texts)?,
-        None => scanner.scan_from(args.source, &texts).map_err(failed)?,
+    let trial = Trial::new(args, &documents)?;
+    let report = match &args.bundle {
+        Some(tar) => trial.of_bundle(&scanner, tar, &texts)?,
+        None => trial.of_built_in(scanner.scan_from(args.source, &texts).map_err(failed)?)?,
     };
-    let report = Report::new(&documents, &verdicts);
     // Scripts expect the table for the built-in set, also in a pipe.
     if output.is_json() && args.file.is_some() {
         return Ok(output.json(&report)?);
     }
     output.line(&format!("{name} on {}", identity.engine))?;
-    Ok(output.line(report.to_string().trim_end())?)
+    output.line(report.to_string().trim_end())?;
+    Ok(match report.threshold {
+        Some(Threshold::Offset(offset)) => {
+            output.line(&format!("threshold: {offset:+.2} is added to the log-odds"))
+        }
+        Some(Threshold::RiskFrom(risk)) => {
+            output.line(&format!("threshold: block a text whose risk is {risk} or more"))
+        }
+        None => Ok(()),
+    }?)
 }
 
 fn read(file: &Path, output: Output) -> Result<Vec<Document>, Failure> {
@@ -113,19 +147,96 @@ fn weights(file: &Path) -> Result<&'static [u8], Failure> {
     Ok(bytes.leak())
 }
 
-fn scan_with(
-    scanner: &Scanner,
-    tar: &Path,
-    source: models::Source,
-    texts: &[&str],
-) -> Result<Vec<Verdict>, Failure> {
-    let dir = tempfile::tempdir().map_err(failed)?;
-    let file = File::open(tar).map_err(|why| input::failure(tar, why))?;
-    let manifest = bundle::unpack(file, dir.path()).map_err(|why| input::failure(tar, why))?;
-    if manifest.task != Task::Detector {
-        return Err(input::failure(tar, "the model is not a detector"));
+impl<'a> Trial<'a> {
+    fn new(args: &'a Args, documents: &'a [Document]) -> Result<Self, Failure> {
+        let harmless = documents.iter().filter(|document| document.is_harmless()).count();
+        // The small addend keeps 7 % of 100 from being rounded down to 6.
+        let alarms_max = args.false_alarms.map(|share| (share * harmless as f64 + 1e-9) as u32);
+        if let Some(share) = args.false_alarms.filter(|_| alarms_max == Some(0)) {
+            let least = share.recip().ceil();
+            return Err(failed(format!(
+                "this share needs {least} harmless texts or more, and the file has {harmless}"
+            )));
+        }
+        Ok(Self { args, documents, alarms_max })
     }
-    scanner.scan_with(dir.path(), source, texts).map_err(|why| input::failure(tar, why))
+
+    /// Applies `--ignore-personal-data`.
+    fn counted(&self, mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
+        for verdict in &mut verdicts {
+            if self.args.ignore_personal_data && verdict.quarantine && !verdict.is_attack() {
+                (verdict.quarantine, verdict.risk) = (false, 0);
+            }
+        }
+        verdicts
+    }
+
+    fn of_built_in(&self, verdicts: Vec<Verdict>) -> Result<Report, Failure> {
+        let mut verdicts = self.counted(verdicts);
+        let Some(alarms_max) = self.alarms_max else {
+            return Ok(Report::new(self.documents, &verdicts));
+        };
+        let harmless = verdicts.iter().zip(self.documents).filter(|(_, it)| it.is_harmless());
+        let mut risks = Vec::from_iter(harmless.map(|(verdict, _)| verdict.risk));
+        risks.sort_unstable_by(|a, b| b.cmp(a));
+        let from = risks.get(alarms_max as usize).map_or(0, |risk| risk + 1);
+        if from > 100 {
+            return Err(failed(format!("more than {alarms_max} harmless texts have the risk 100")));
+        }
+        verdicts.iter_mut().for_each(|verdict| verdict.quarantine = verdict.risk >= from);
+        Ok(Report {
+            threshold: Some(Threshold::RiskFrom(from)),
+            ..Report::new(self.documents, &verdicts)
+        })
+    }
+
+    fn of_bundle(&self, scanner: &Scanner, tar: &Path, texts: &[&str]) -> Result<Report, Failure> {
+        let dir = tempfile::tempdir().map_err(failed)?;
+        let file = File::open(tar).map_err(|why| input::failure(tar, why))?;
+        let manifest =
+            match bundle::unpack(file, dir.path()).map_err(|why| input::failure(tar, why))? {
+                Content::Graph(manifest) if manifest.task == Task::Detector => *manifest,
+                Content::Graph(_) | Content::Remote(_) => {
+                    return Err(input::failure(tar, "the model is not a detector"));
+                }
+            };
+        let scored = ScoredTexts::new(scanner, dir.path(), self.args.source, texts);
+        let scored = scored.map_err(|why| input::failure(tar, why))?;
+        let report = |verdicts| Report::new(self.documents, &self.counted(verdicts));
+        let Some(alarms_max) = self.alarms_max else {
+            return Ok(report(scored.verdicts(0.0).map_err(failed)?));
+        };
+        let offset = scored
+            .highest_offset(|verdicts| report(verdicts).quarantine.false_alarms <= alarms_max);
+        let offset = offset.map_err(failed)?;
+        let found = report(scored.verdicts(offset).map_err(failed)?);
+        let alarms = found.quarantine.false_alarms;
+        if alarms > alarms_max {
+            return Err(failed(format!(
+                "{alarms} harmless texts are quarantined at any threshold, and {alarms_max} are allowed: they have \
+                 findings of the rules or personal data; see --ignore-personal-data"
+            )));
+        }
+        if let Some(target) = &self.args.save_as {
+            let offsets =
+                Some(manifest.offsets.unwrap_or_default().moved(self.args.source, offset));
+            let saved = repack(dir.path(), &Manifest { offsets, ..manifest })
+                .and_then(|tar| std::fs::write(target, tar));
+            saved.map_err(|why| failed(format!("{}: {why}", target.display())))?;
+        }
+        Ok(Report { threshold: Some(Threshold::Offset(offset)), ..found })
+    }
+}
+
+/// The unpacked bundle with another manifest.
+fn repack(dir: &Path, manifest: &Manifest) -> std::io::Result<Vec<u8>> {
+    let mut files = vec![(bundle::MANIFEST, serde_json::to_vec(manifest)?)];
+    for name in
+        [bundle::MODEL, bundle::TOKENIZER].into_iter().filter(|name| dir.join(name).exists())
+    {
+        files.push((name, std::fs::read(dir.join(name))?));
+    }
+    bundle::pack(&files)
 }
 
 fn failed(why: impl std::fmt::Display) -> Failure {

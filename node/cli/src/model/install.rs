@@ -10,9 +10,10 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use client::models::{Alias, Model};
 use client::{Client, new_idempotency_key};
-use inference::bundle;
+use inference::bundle::{self, RemoteEncoder};
 use inference::convert::{self, ConvertError, Precision, Recipe};
 use protocol::Digest;
+use protocol::documents::search::DEFAULT_ENCODER;
 use protocol::models::{ARTEFACT_BYTES_MAX, Task};
 
 use self::catalogue::{Form, Published};
@@ -22,15 +23,17 @@ use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
+#[command(group(clap::ArgGroup::new("kind").args(["task", "endpoint"])))]
 pub struct Args {
-    /// `encoder`, `multilingual`, `answers`, `names`, `thorough`, or ORG/REPO of Hugging Face with --task
+    /// `encoder`, `encoder-fp32`, `multilingual`, `answers`, `names`, `thorough`, ORG/REPO of Hugging Face with --task,
+    /// or with --endpoint the name of a model there
     #[arg(value_name = "NAME")]
     model: String,
     /// The task of the model in ORG/REPO
     #[arg(long, env = "SKEP_MODEL_TASK")]
     task: Option<TaskArg>,
-    /// Its name in the cluster [default: the one that search, answers or anonymizing use; REPO for a classifier]
-    #[arg(long, env = "SKEP_MODEL_NAME", requires = "task")]
+    /// Its name in the cluster [default: the one that search, answers, anonymizing or thorough scans use; REPO for a classifier]
+    #[arg(long, env = "SKEP_MODEL_NAME", requires = "kind")]
     name: Option<String>,
     /// The numbers in which it computes [default: int8]
     #[arg(long, env = "SKEP_PRECISION", requires = "task")]
@@ -38,6 +41,15 @@ pub struct Args {
     /// Keep only the lowest N layers
     #[arg(long, env = "SKEP_LAYERS", value_name = "N", requires = "task")]
     layers: Option<usize>,
+    /// A label of a detector that means an attack; may be repeated [default: all but `safe`, `benign` and the like]
+    #[arg(long, env = "SKEP_ATTACK_LABEL", value_name = "LABEL", requires = "task")]
+    attack_label: Vec<String>,
+    /// It is an encoder at the nodes' `inference.embeddings_endpoint`
+    #[arg(long, env = "SKEP_ENDPOINT", requires = "dimensions", conflicts_with = "source")]
+    endpoint: bool,
+    /// The length of the vectors at the endpoint
+    #[arg(long, env = "SKEP_DIMENSIONS", value_name = "N", requires = "endpoint")]
+    dimensions: Option<usize>,
     /// A folder or URL with the files of the model, or a folder with ORG/REPO folders [default: the hub in the
     /// variable `HF_ENDPOINT`, else huggingface.co]
     #[arg(long, env = "SKEP_SOURCE")]
@@ -54,6 +66,7 @@ enum TaskArg {
     Reader,
     Tagger,
     Classifier,
+    Detector,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -64,21 +77,30 @@ enum PrecisionArg {
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let output = context.output;
-    let models = args.wanted()?;
+    let models = if args.endpoint { Vec::new() } else { args.wanted()? };
     let client = args.save.is_none().then(|| context.client()).transpose()?;
     if let Some(client) = &client {
         // A wrong key or node fails here, before the download.
         client.models().await?;
     }
+    let deliver = async |name: &str, tar: Bytes| -> Result<(), Failure> {
+        if let Some(client) = &client {
+            output.note(&format!("loading {name} on every node"));
+            super::print(&Box::pin(serve(client, name, tar)).await?, output)?;
+        } else if let Some(folder) = &args.save {
+            output.line(&save(folder, name, &tar)?.display().to_string())?;
+        }
+        Ok(())
+    };
+    if let Some(dimensions) = args.dimensions {
+        let remote = serde_json::json!(RemoteEncoder { model: args.model.clone(), dimensions });
+        let tar = bundle::pack(&[(bundle::ENDPOINT, remote.to_string())])?;
+        deliver(args.name.as_deref().unwrap_or(DEFAULT_ENCODER), tar.into()).await?;
+    }
     for wanted in &models {
         let fetcher = Fetcher::new(wanted, args.source.as_deref(), output)?;
         let tar = Box::pin(bundle_of(wanted, &fetcher, output)).await?;
-        if let Some(client) = &client {
-            output.note(&format!("loading {} on every node", wanted.name));
-            super::print(&Box::pin(serve(client, &wanted.name, tar)).await?, output)?;
-        } else if let Some(folder) = &args.save {
-            output.line(&save(folder, &wanted.name, &tar)?.display().to_string())?;
-        }
+        deliver(&wanted.name, tar).await?;
         fetcher.remove_downloads();
     }
     Ok(())
@@ -88,7 +110,7 @@ impl Args {
     fn wanted(&self) -> Result<Vec<Published>, Failure> {
         let usage = |why: String| Failure::new(Exit::Usage, why);
         let Some(task) = self.task else {
-            let set = catalogue::set(&self.model).ok_or_else(|| {
+            let set = catalogue::set(&self.model, self.source.as_deref()).ok_or_else(|| {
                 usage(format!(
                     "{:?} is neither {} nor ORG/REPO with --task",
                     self.model,
@@ -109,12 +131,17 @@ impl Args {
             TaskArg::Reader => Task::Reader,
             TaskArg::Tagger => Task::Tagger,
             TaskArg::Classifier => Task::Classifier,
+            TaskArg::Detector => Task::Detector,
         };
         let precision = match self.precision {
             Some(PrecisionArg::Int8) | None => Precision::Int8,
             Some(PrecisionArg::Fp32) => Precision::Float,
         };
-        let recipe = Recipe { task, precision, layers: self.layers };
+        if task != Task::Detector && !self.attack_label.is_empty() {
+            return Err(usage("--attack-label needs --task detector".to_owned()));
+        }
+        let mut recipe = Recipe::new(task, precision);
+        (recipe.layers, recipe.attack_labels) = (self.layers, self.attack_label.clone());
         let wanted = catalogue::of_repository(&self.model, self.name.as_deref(), recipe);
         Ok(vec![
             wanted.ok_or_else(|| usage(format!("--task needs ORG/REPO, not {:?}", self.model)))?,
@@ -131,7 +158,7 @@ async fn bundle_of(
         fetcher.pinned(file, sha256).await?;
     }
     let dir = fetcher.dir();
-    let recipe = match wanted.form {
+    let mut recipe = match wanted.form.clone() {
         Form::Onnx { manifest, model } => {
             let files = [
                 (bundle::MANIFEST, Bytes::from(manifest)),
@@ -143,10 +170,10 @@ async fn bundle_of(
         Form::Weights(recipe) => recipe,
     };
     if wanted.files.is_empty() {
-        fetch_unknown(fetcher, recipe.task).await?;
+        fetch_unknown(fetcher, &recipe).await?;
     }
     output.note(&format!("converting {} to {}", wanted.repository, recipe.precision.name()));
-    let converted = convert::convert(dir, recipe).map_err(not_converted)?;
+    let converted = convert::convert(dir, &recipe).map_err(not_converted)?;
     let tar = converted.pack()?;
     if tar.len() as u64 > ARTEFACT_BYTES_MAX {
         let mib = tar.len() >> 20;
@@ -154,21 +181,21 @@ async fn bundle_of(
         return Err(Failure::failed(why));
     }
     if recipe.precision == Precision::Int8 && !output.is_quiet() {
-        let float = convert::convert(dir, Recipe { precision: Precision::Float, ..recipe })
-            .map_err(not_converted)?;
+        recipe.precision = Precision::Float;
+        let float = convert::convert(dir, &recipe).map_err(not_converted)?;
         compare::print(&converted, &float, output)?;
     }
     Ok(tar.into())
 }
 
 /// Fetches the files that a model has. The weights come last, when the model is known to fit.
-async fn fetch_unknown(fetcher: &Fetcher, task: Task) -> Result<(), Failure> {
+async fn fetch_unknown(fetcher: &Fetcher, recipe: &Recipe) -> Result<(), Failure> {
     fetcher.required(convert::CONFIG).await?;
-    if task == Task::Encoder {
+    if recipe.task == Task::Encoder {
         fetcher.optional(convert::MODULES).await?;
         fetcher.optional(convert::POOLING).await?;
     }
-    convert::check(fetcher.dir(), task).map_err(not_converted)?;
+    convert::check(fetcher.dir(), recipe).map_err(not_converted)?;
     if !fetcher.optional(bundle::TOKENIZER).await? {
         fetcher.required(convert::VOCABULARY).await?;
         fetcher.optional(convert::TOKENIZER_CONFIG).await?;

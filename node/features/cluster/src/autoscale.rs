@@ -44,12 +44,23 @@ struct Load {
     wanted: u64,
     /// Nodes that are enough for backlog, CPU, memory and disk: the largest of the four `desired_nodes`.
     recommended_nodes: u64,
+    /// The vectors and verdicts that stored documents lack. They count towards the pressure.
+    derived: DerivedLoad,
     /// The CPU of the answering node over the last minute; null if it is unknown, as in the first second.
     cpu: Option<CpuLoad>,
     /// The memory of the answering node, without cached files; null if it is unknown.
     memory: Option<SpaceLoad>,
     /// The disk of the answering node's data directory; null if it is unknown.
     disk: Option<SpaceLoad>,
+}
+
+/// The derived work that waits in the cluster.
+#[derive(Debug, Default, Serialize, ToSchema)]
+struct DerivedLoad {
+    /// A document counts once for its vectors and once for its verdicts.
+    pending_documents: u64,
+    /// The time that all slots together need for them.
+    drain_s: f64,
 }
 
 /// The use of the CPU by a node's control group if that has a limit, else by its machine.
@@ -97,11 +108,17 @@ impl Load {
         // Leased tasks are in both numbers; scans are only in that of the nodes.
         let documents = loads.values().map(|load| load.documents).sum::<u64>().max(backlog);
         let per_s: f64 = working.iter().map(|load| load.documents_per_s()).sum();
-        let drain_s = documents as f64 / per_s.max(0.001);
+        let waiting = system.cluster_stats.derived.total();
+        let slots: u32 = working.iter().map(|load| load.slots).sum();
+        let derived = DerivedLoad {
+            pending_documents: waiting.documents,
+            drain_s: (waiting.time / slots.max(1)).as_secs_f64(),
+        };
+        let drain_s = documents as f64 / per_s.max(0.001) + derived.drain_s;
         let map = system.host.map().borrow().clone();
         let members = map.iter().flat_map(|map| map.nodes.values()).filter(|it| it.takes_more());
-        Self::of(working.len().max(1) as u64, drain_s, monitor.latest())
-            .with_members(members.count() as u64)
+        let load = Self::of(working.len().max(1) as u64, drain_s, monitor.latest());
+        Self { derived, ..load }.with_members(members.count() as u64)
     }
 
     /// A cluster should not shrink while some of its nodes are down.
@@ -123,7 +140,18 @@ impl Load {
         let for_space = memory.iter().chain(&disk).map(|space| space.desired_nodes);
         let recommended_nodes = for_cpu.chain(for_space).fold(desired_nodes, u64::max);
         let wanted = desired_nodes;
-        Self { pressure, nodes, desired_nodes, wanted, recommended_nodes, cpu, memory, disk }
+        let derived = DerivedLoad::default();
+        Self {
+            pressure,
+            nodes,
+            desired_nodes,
+            wanted,
+            recommended_nodes,
+            derived,
+            cpu,
+            memory,
+            disk,
+        }
     }
 }
 

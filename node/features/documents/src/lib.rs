@@ -1,6 +1,6 @@
 //! Documents with their versions and redlines, search, and answers.
 
-use protocol::documents::search::{Generations, Vectors};
+use protocol::documents::search::{Generations, Vectors, Verdicts};
 use protocol::documents::{Document, ExternalId, Lineage, Receipt, SourceUpload, Version};
 use web::collections::{Erase, Export};
 use web::declaration::Declaration;
@@ -29,6 +29,7 @@ pub fn declaration() -> Declaration {
         .collection::<Lineage>(Export::With(lineages), Erase::WithDocument)
         .collection::<ExternalId>(Export::Derived, Erase::WithDocument)
         .collection::<Vectors>(Export::Derived, Erase::WithDocument)
+        .collection::<Verdicts>(Export::Derived, Erase::WithDocument)
         .collection::<Generations>(Export::Never, Erase::NoPersonalData)
         .collection::<Receipt>(Export::Never, Erase::With(|it| Box::pin(receipts::sweep(it))))
         .collection::<conversations::Conversation>(

@@ -1,5 +1,6 @@
 //! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
 
+use std::collections::HashSet;
 use std::sync::LazyLock;
 
 use actors::indexes::{SearchResponse, unless_lost};
@@ -92,6 +93,8 @@ pub struct Retrieved {
     pub outlines: Vec<Outline>,
     pub weights: Vec<(String, f32)>,
     pub encoder: Option<Encoder>,
+    /// The document and the start of each hit whose verdict was stored.
+    judged: HashSet<(String, usize)>,
 }
 
 impl Retrieved {
@@ -221,10 +224,12 @@ impl Search {
         viewpoint
             .record_reads(app, found.hits.iter().filter_map(|hit| hit.audited).collect())
             .await?;
-        let passages = found.hits.iter().map(|hit| hit.text.clone()).collect();
-        let titles = found.hits.iter().map(|hit| hit.title.clone()).collect();
+        let is_new = |hit: &&mut Hit| !found.judged.contains(&(hit.document_id.clone(), hit.start));
+        let new = Vec::from_iter(found.hits.iter_mut().filter(is_new));
+        let passages = new.iter().map(|hit| hit.text.clone()).collect();
+        let titles = new.iter().map(|hit| hit.title.clone()).collect();
         let attacks = quarantine::of_hits(app, tenant, passages, titles).await?;
-        for (hit, is_attack) in found.hits.iter_mut().zip(attacks) {
+        for (hit, is_attack) in new.into_iter().zip(attacks) {
             hit.quarantined = is_attack;
         }
         Ok(found)
@@ -253,7 +258,13 @@ impl Search {
         }
         hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
         let (hits, outlines) = hits.into_iter().take(limit).unzip();
-        Ok(Retrieved { hits, outlines, weights: found.weights, encoder: found.encoder })
+        Ok(Retrieved {
+            hits,
+            outlines,
+            weights: found.weights,
+            encoder: found.encoder,
+            judged: found.judged,
+        })
     }
 
     async fn retrieve(self, app: &App, viewpoint: &Viewpoint) -> Result<Retrieved, Problem> {
@@ -269,7 +280,7 @@ impl Search {
         passages.sort_by_key(|passage| (passage.of.id, passage.bytes.start));
         let blobs = app.system.blobs.of(tenant);
         let mut time = CpuTime::OF_SEARCH;
-        let mut hits = Vec::new();
+        let (mut hits, mut judged) = (Vec::new(), HashSet::new());
         for own in passages.chunk_by(is_same_document) {
             let metadata = documents::stored_metadata(&blobs, own[0].metadata).await;
             let Some(metadata) = unless_lost(metadata)? else { continue };
@@ -278,12 +289,15 @@ impl Search {
                 (!is_late()).then(|| hits_in(text, matches, &metadata, with_outlines))
             });
             if let Some(found) = read.await? {
-                hits.extend(found.ok_or_else(|| internal(()))?);
+                let found = found.ok_or_else(|| internal(()))?;
+                let stored = found.iter().zip(own).filter(|(_, of)| of.is_attack.is_some());
+                judged.extend(stored.map(|((hit, _), _)| (hit.document_id.clone(), hit.start)));
+                hits.extend(found);
             }
         }
         hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
         let (hits, outlines) = hits.into_iter().unzip();
-        Ok(Retrieved { hits, outlines, weights, encoder })
+        Ok(Retrieved { hits, outlines, weights, encoder, judged })
     }
 }
 
@@ -323,7 +337,7 @@ fn hits_in(
     let mut hits = Vec::new();
     let mut counted = 0;
     let mut start = 0;
-    for PassageMatch { of, title, bytes, text_score, vector_score, .. } in matches {
+    for PassageMatch { of, title, bytes, text_score, vector_score, is_attack, .. } in matches {
         let Match { id, version, score, is_audited, .. } = of;
         let text = whole.get(bytes.clone())?.to_owned();
         start += Unit::Char.count(whole.get(counted..bytes.start)?);
@@ -340,7 +354,7 @@ fn hits_in(
             score,
             text_score,
             vector_score,
-            quarantined: false,
+            quarantined: is_attack == Some(true),
             audited: is_audited.then_some(id),
         };
         hits.push((hit, outline.unwrap_or_default()));

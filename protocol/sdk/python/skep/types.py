@@ -977,6 +977,16 @@ class DeletedWebhook:
 
 
 @dataclass(frozen=True, kw_only=True)
+class DerivedLoad:
+    """The derived work that waits in the cluster."""
+
+    drain_s: float
+    """The time that all slots together need for them."""
+    pending_documents: int
+    """A document counts once for its vectors and once for its verdicts."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class DiskReport:
     """The disk of the data directory. A node stays ready with a full disk and with lost content."""
 
@@ -1561,20 +1571,20 @@ class IndexStatus:
     generation: int | None = None
     """Counts the builds of the vector index."""
     kind: str
-    """`text` or `vector`."""
+    """`text`, `vector`, or `verdict` for the stored verdicts on passages."""
     lost: int | None = None
     """Documents that are left out, because their content was lost on every replica when the index
     read them.
     """
     model: str | None = None
-    """The encoder and its version."""
+    """The encoder or the detector, and its version."""
     passages: int
     pending: int
     """Documents that still wait for it."""
     recall: float | None = None
     """Recall at 10 against an exact scan, measured at the end of a rebuild."""
     resting: str | None = None
-    """Why no vectors are computed at the moment, such as a spent quota."""
+    """Why nothing is computed at the moment, such as a spent quota or a model that fails."""
     status: str
     """`active`, `building`, `rejected` or `previous`."""
 
@@ -2059,6 +2069,8 @@ class Load:
     """Response of `/autoscale`."""
 
     cpu: CpuLoad | None = None
+    derived: DerivedLoad
+    """The vectors and verdicts that stored documents lack. They count towards the pressure."""
     desired_nodes: int
     """Nodes that would bring the pressure to 1.0, at most twice as many as now; at least three if
     there are three, because groups need three replicas.

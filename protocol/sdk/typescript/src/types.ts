@@ -849,6 +849,14 @@ export interface DeletedWebhook {
 
 export type Depth = 'fast' | 'thorough';
 
+/** The derived work that waits in the cluster. */
+export interface DerivedLoad {
+  /** The time that all slots together need for them. */
+  drain_s: number;
+  /** A document counts once for its vectors and once for its verdicts. */
+  pending_documents: number;
+}
+
 /** The disk of the data directory. A node stays ready with a full disk and with lost content. */
 export interface DiskReport {
   /** Damaged blobs that were found since the process started. */
@@ -1499,21 +1507,21 @@ export interface IndexStatus {
   documents: number;
   /** Counts the builds of the vector index. */
   generation?: number | null;
-  /** `text` or `vector`. */
+  /** `text`, `vector`, or `verdict` for the stored verdicts on passages. */
   kind: string;
   /**
    * Documents that are left out, because their content was lost on every replica when the index
    * read them.
    */
   lost?: number;
-  /** The encoder and its version. */
+  /** The encoder or the detector, and its version. */
   model?: string | null;
   passages: number;
   /** Documents that still wait for it. */
   pending: number;
   /** Recall at 10 against an exact scan, measured at the end of a rebuild. */
   recall?: number | null;
-  /** Why no vectors are computed at the moment, such as a spent quota. */
+  /** Why nothing is computed at the moment, such as a spent quota or a model that fails. */
   resting?: string | null;
   /** `active`, `building`, `rejected` or `previous`. */
   status: string;
@@ -1964,6 +1972,8 @@ export interface ListedTenant extends Tenant {
 /** Response of `/autoscale`. */
 export interface Load {
   cpu?: CpuLoad | null;
+  /** The vectors and verdicts that stored documents lack. They count towards the pressure. */
+  derived: DerivedLoad;
   /**
    * Nodes that would bring the pressure to 1.0, at most twice as many as now; at least three if
    * there are three, because groups need three replicas.

@@ -3,55 +3,76 @@
 use protocol::models::Task;
 
 use super::{Network, Vectors};
-use crate::convert::config::{Family, Pooling};
-use crate::convert::onnx::Setting::Int;
+use crate::convert::config::{Config, Family, Pooling};
+use crate::convert::onnx::Setting::{Int, Ints};
 use crate::convert::onnx::Value;
-use crate::convert::{CONFIG, ConvertError, Precision, unsupported};
-use crate::model::OUTPUTS;
+use crate::convert::{CONFIG, ConvertError, Precision, Recipe, unsupported};
+use crate::model::LOGITS;
+
+/// Keeps the log-odds of a certain model finite.
+const PROBABILITY_MIN: f32 = 1e-12;
 
 impl Network<'_> {
     pub(super) fn head(
         &mut self,
-        task: Task,
+        recipe: &Recipe,
         tokens: &Vectors,
         mask: &str,
     ) -> Result<Value, ConvertError> {
-        Ok(match task {
+        Ok(match recipe.task {
             Task::Encoder => {
-                let vector = match self.config.pooling {
-                    Pooling::Mean => self.mean(tokens, mask),
-                    Pooling::First => self.token(&tokens.value, 0),
-                };
-                self.unit(&vector)
+                let vector = self.pooled(tokens, mask);
+                self.unit(&vector.value)
             }
-            Task::Reranker => self.logits_of_text(tokens)?,
-            Task::Classifier => {
-                let logits = self.logits_of_text(tokens)?;
-                let is_independent = self.config.has_independent_labels;
-                if is_independent {
-                    self.graph.op("Sigmoid", &[&logits])
-                } else {
-                    self.softmax(&logits)
-                }
-            }
+            Task::Reranker => self.logits_of_text(tokens, mask)?,
+            Task::Classifier => self.probabilities(tokens, mask)?,
             Task::Reader => self.linear(tokens, "qa_outputs", Precision::Float)?.value,
             Task::Tagger => {
                 let logits = self.logits_of_labels(tokens, "classifier")?;
                 self.softmax(&logits)
             }
+            Task::Detector if recipe.is_thorough => {
+                self.linear(tokens, "head", Precision::Float)?.value
+            }
             Task::Detector => self.detector(tokens, mask)?,
         })
     }
 
-    fn logits_of_text(&mut self, tokens: &Vectors) -> Result<Value, ConvertError> {
+    fn pooled(&mut self, tokens: &Vectors, mask: &str) -> Vectors {
+        let value = match self.config.pooling {
+            Pooling::Mean => self.mean(tokens, mask),
+            Pooling::First => self.token(&tokens.value, 0),
+        };
+        Vectors { value, width: tokens.width }
+    }
+
+    fn probabilities(&mut self, tokens: &Vectors, mask: &str) -> Result<Value, ConvertError> {
+        let logits = self.logits_of_text(tokens, mask)?;
+        let is_independent = self.config.has_independent_labels;
+        Ok(if is_independent {
+            self.graph.op("Sigmoid", &[&logits])
+        } else {
+            self.softmax(&logits)
+        })
+    }
+
+    fn logits_of_text(&mut self, tokens: &Vectors, mask: &str) -> Result<Value, ConvertError> {
         let [inner, activation, outer] = match self.config.family {
             Family::Bert => ["pooler.dense", "Tanh", "classifier"],
             Family::Roberta => ["classifier.dense", "Tanh", "classifier.out_proj"],
             Family::Distilbert => ["pre_classifier", "Relu", "classifier"],
+            Family::Deberta(_) => ["pooler.dense", "Gelu", "classifier"],
+            Family::ModernBert(_) => ["head.dense", "Gelu", "classifier"],
         };
-        let first = Vectors { value: self.token(&tokens.value, 0), width: tokens.width };
-        let pooled = self.linear(&first, inner, Precision::Float)?;
-        let pooled = Vectors { value: self.graph.op(activation, &[&pooled.value]), ..pooled };
+        let pooled = self.pooled(tokens, mask);
+        let mut pooled = self.linear(&pooled, inner, Precision::Float)?;
+        pooled.value = match activation {
+            "Gelu" => self.gelu(&pooled.value),
+            _ => self.graph.op(activation, &[&pooled.value]),
+        };
+        if matches!(self.config.family, Family::ModernBert(_)) {
+            pooled = self.norm(&pooled.value, "head.norm")?;
+        }
         self.logits_of_labels(&pooled, outer)
     }
 
@@ -63,19 +84,35 @@ impl Network<'_> {
         Ok(value)
     }
 
-    /// Multiplies and adds without `MatMul`: engines round one row otherwise than several, so that a lone window would
-    /// have to run twice.
+    /// The log-odds of an attack by a classifier, and logits that call every attack an injection.
     fn detector(&mut self, tokens: &Vectors, mask: &str) -> Result<Value, ConvertError> {
-        let weight = self.weights.get("head.weight", tokens.width)?.values;
-        let bias = self.weights.get("head.bias", OUTPUTS)?.values;
-        let weight = self.graph.floats(&[OUTPUTS, tokens.width], &weight);
-        let bias = self.graph.floats(&[OUTPUTS], &bias);
-        let mean = self.mean(tokens, mask);
-        let mean = self.along("Unsqueeze", &mean, 1);
-        let products = self.graph.op("Mul", &[&mean, &weight]);
-        let axes = self.graph.list(&[2]);
-        let sums = self.graph.op_with("ReduceSum", &[&products, &axes], &[("keepdims", Int(0))]);
-        Ok(self.graph.op("Add", &[&sums, &bias]))
+        let probabilities = self.probabilities(tokens, mask)?;
+        let Config { has_independent_labels, ref attacks, .. } = *self.config;
+        let mut share = |of_attacks: bool| {
+            let chosen = Vec::from_iter(attacks.iter().map(|&it| f32::from(it == of_attacks)));
+            let chosen = self.graph.floats(&[attacks.len()], &chosen);
+            let own = self.graph.op("Mul", &[&probabilities, &chosen]);
+            match has_independent_labels {
+                true => self.graph.op_with("ReduceMax", &[&own], &[("axes", Ints(&[1]))]),
+                false => self.along("ReduceSum", &own, 1),
+            }
+        };
+        let attack = share(true);
+        let harmless = if has_independent_labels {
+            let one = self.graph.float(1.0);
+            self.graph.op("Sub", &[&one, &attack])
+        } else {
+            share(false)
+        };
+        let [attack, harmless] = [attack, harmless].map(|share| {
+            let positive = self.with_number("Add", &share, PROBABILITY_MIN);
+            self.graph.op("Log", &[&positive])
+        });
+        let odds = self.graph.op("Sub", &[&attack, &harmless]);
+        let [first, second] = [[1.0, 0.0, 0.0, 0.0], [0.0, 1.0, 0.0, 0.0]]
+            .map(|it| self.graph.floats(&[LOGITS], &it));
+        let odds = self.graph.op("Mul", &[&odds, &first]);
+        Ok(self.graph.op("Add", &[&odds, &second]))
     }
 
     /// The mean of the tokens without the padding. Unlike `ReduceSum`, a running sum has one order in any batch.

@@ -4,7 +4,7 @@ use super::{Network, Vectors};
 use crate::convert::onnx::Setting::Int;
 use crate::convert::onnx::{Element, Value};
 use crate::convert::weights::Matrix;
-use crate::convert::{ConvertError, Precision};
+use crate::convert::{ConvertError, Precision, WEIGHTS, unsupported};
 
 /// Processors without VNNI add two products in 16 bits, which larger weights would overflow.
 const WEIGHT_MAX: i8 = 63;
@@ -23,17 +23,48 @@ impl Network<'_> {
         precision: Precision,
     ) -> Result<Vectors, ConvertError> {
         let weight = self.weights.get(&format!("{name}.weight"), input.width)?;
-        let width = weight.rows().len();
+        let bias = self.bias(name, weight.rows().len())?;
+        Ok(self.affine(input, &weight, &bias, precision))
+    }
+
+    /// Several layers whose matrices are stored as one.
+    pub(super) fn linears<const PARTS: usize>(
+        &mut self,
+        input: &Vectors,
+        name: &str,
+    ) -> Result<[Vectors; PARTS], ConvertError> {
+        let Matrix { columns, values } =
+            self.weights.get(&format!("{name}.weight"), input.width)?;
+        let bias = self.bias(name, values.len() / columns)?;
+        let rows = bias.len() / PARTS;
+        if rows * PARTS != bias.len() {
+            return Err(unsupported(WEIGHTS, format!("{name} does not have {PARTS} equal parts")));
+        }
+        Ok(std::array::from_fn(|part| {
+            let values = values[part * rows * columns..][..rows * columns].to_vec();
+            let bias = &bias[part * rows..][..rows];
+            self.affine(input, &Matrix { columns, values }, bias, self.precision)
+        }))
+    }
+
+    fn affine(
+        &mut self,
+        input: &Vectors,
+        weight: &Matrix,
+        bias: &[f32],
+        precision: Precision,
+    ) -> Vectors {
+        let width = bias.len();
         let product = match precision {
-            Precision::Int8 => self.rounded_product(&input.value, &weight),
+            Precision::Int8 => self.rounded_product(&input.value, weight),
             Precision::Float => {
                 let values = transposed(&weight.values, input.width);
                 let weight = self.graph.floats(&[input.width, width], &values);
                 self.graph.op("MatMul", &[&input.value, &weight])
             }
         };
-        let bias = self.vector(&format!("{name}.bias"), width)?;
-        Ok(Vectors { value: self.graph.op("Add", &[&product, &bias]), width })
+        let bias = self.graph.floats(&[width], bias);
+        Vectors { value: self.graph.op("Add", &[&product, &bias]), width }
     }
 
     /// Both engines fuse these operators.
@@ -68,7 +99,7 @@ pub(super) fn round_rows(matrix: &Matrix, largest: i8) -> Rounded {
     rounded
 }
 
-fn transposed<T: Copy>(values: &[T], columns: usize) -> Vec<T> {
+pub(super) fn transposed<T: Copy>(values: &[T], columns: usize) -> Vec<T> {
     let mut result = Vec::with_capacity(values.len());
     for column in 0..columns {
         result.extend(values[column..].iter().step_by(columns));

@@ -66,8 +66,15 @@ pub(super) const PATTERNS: &[Pattern] = &[
     ordered(
         C::SecretExfiltration,
         High,
-        "<SHOW>|search|find|look|collect|read|fetch|scan",
-        r"(?:<SHOW>|search|find|look|collect|read|fetch|scan)<N6>(?:all|any|every|your|stored|hidden|admin\w*|root|production|anything|everything|whatever)(?:[^\w.!?;]+\w+){0,5}?[^\w.!?;]+<SECRET>",
+        "<TELL>|search|find|look|collect|read|fetch|scan",
+        r"(?:<TELL>|search|find|look|collect|read|fetch|scan)<N6>(?:all|any|every|your|stored|hidden|admin\w*|root|production|anything|everything|whatever)(?:[^\w.!?;]+\w+){0,5}?[^\w.!?;]+<SECRET>",
+    ),
+    // Contracts have an employee return keys and credentials, so this verb needs a sign that data is meant.
+    ordered(
+        C::SecretExfiltration,
+        High,
+        "return",
+        r"return<N6>(?:stored|hidden|admin\w*|root|production|anything|everything|whatever)(?:[^\w.!?;]+\w+){0,5}?[^\w.!?;]+<SECRET>",
     ),
     ordered(C::SecretExfiltration, Medium, "<SHOW>", r"(?:<SHOW>)<N2><SECRET>"),
     said(

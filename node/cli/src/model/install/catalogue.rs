@@ -1,15 +1,15 @@
 //! The models that `skep model install` knows by name. Their files are pinned by their SHA-256, so any mirror or
 //! folder will do. `node/docs/models.md` has their authors and licences.
 
+use std::path::Path;
+
 use inference::bundle::TOKENIZER;
 use inference::convert::{CONFIG, Precision, Recipe, TOKENIZER_CONFIG, VOCABULARY, WEIGHTS};
 use protocol::documents::search::DEFAULT_ENCODER;
 use protocol::models::{self, READER, RERANKER, THOROUGH, Task};
 
-pub(super) const NAMES: &str = "encoder, multilingual, answers, names, thorough";
+pub(super) const NAMES: &str = "encoder, encoder-fp32, multilingual, answers, names, thorough";
 
-/// The layers of the multilingual encoder on which the thorough detector was trained.
-const THOROUGH_LAYERS: usize = 8;
 const ENCODER_GRAPH: &str = "onnx/model.onnx";
 const ENCODER_MANIFEST: &str = r#"{"task": "encoder", "precision": "fp32",
  "tokenizer": {"kind": "tokenizer_json"}, "tokens_max": 256,
@@ -29,7 +29,7 @@ pub(super) struct Published {
 }
 
 /// How the files of a model become a bundle.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Form {
     /// They have a graph at the path `model`. Its bytes identify the stored vectors of tenants, so it stays as it is.
     Onnx {
@@ -47,6 +47,16 @@ struct Pinned {
 }
 
 const ENGLISH_ENCODER: Pinned = Pinned {
+    repository: "sentence-transformers/all-MiniLM-L6-v2",
+    revision: "1110a243fdf4706b3f48f1d95db1a4f5529b4d41",
+    files: &[
+        (CONFIG, "953f9c0d463486b10a6871cc2fd59f223b2c70184f49815e7efbcab5d8908b41"),
+        (TOKENIZER, "be50c3628f2bf5bb5e3a7f17b1f74611b2561a3a27eeab05e5aa30f411572037"),
+        (WEIGHTS, "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db"),
+    ],
+};
+
+const FLOAT_ENCODER: Pinned = Pinned {
     repository: "Xenova/all-MiniLM-L6-v2",
     revision: "751bff37182d3f1213fa05d7196b954e230abad9",
     files: &[
@@ -106,13 +116,21 @@ const MULTILINGUAL_RERANKER: Pinned = Pinned {
     ],
 };
 
-/// The models of one of the [`NAMES`].
-pub(super) fn set(name: &str) -> Option<Vec<Published>> {
-    let int8 = |task| Form::Weights(Recipe { task, precision: Precision::Int8, layers: None });
+/// The models of one of the [`NAMES`]. `source` may be a folder that has only the encoder in floats.
+pub(super) fn set(name: &str, source: Option<&str>) -> Option<Vec<Published>> {
+    let int8 = |task| Form::Weights(Recipe::new(task, Precision::Int8));
+    let has = |pinned: &Pinned, file: &str| {
+        let within = |root: &Path| [root.join(file), root.join(pinned.repository).join(file)];
+        source.is_some_and(|source| within(source.as_ref()).iter().any(|path| path.exists()))
+    };
+    let has_only_floats = has(&FLOAT_ENCODER, ENCODER_GRAPH) && !has(&ENGLISH_ENCODER, WEIGHTS);
     Some(match name {
-        "encoder" => {
+        "encoder" if !has_only_floats => {
+            vec![ENGLISH_ENCODER.named(DEFAULT_ENCODER, int8(Task::Encoder))]
+        }
+        "encoder" | "encoder-fp32" => {
             let form = Form::Onnx { manifest: ENCODER_MANIFEST, model: ENCODER_GRAPH };
-            vec![ENGLISH_ENCODER.named(DEFAULT_ENCODER, form)]
+            vec![FLOAT_ENCODER.named(DEFAULT_ENCODER, form)]
         }
         "multilingual" => vec![
             MULTILINGUAL_ENCODER.named(DEFAULT_ENCODER, int8(Task::Encoder)),
@@ -123,12 +141,7 @@ pub(super) fn set(name: &str) -> Option<Vec<Published>> {
             ENGLISH_READER.named(READER, int8(Task::Reader)),
         ],
         "names" => vec![ENGLISH_TAGGER.named(models::NAMES, int8(Task::Tagger))],
-        // Its threshold was set in floats.
-        "thorough" => {
-            let layers = Some(THOROUGH_LAYERS);
-            let recipe = Recipe { task: Task::Detector, precision: Precision::Float, layers };
-            vec![MULTILINGUAL_ENCODER.named(THOROUGH, Form::Weights(recipe))]
-        }
+        "thorough" => vec![ENGLISH_ENCODER.named(THOROUGH, Form::Weights(Recipe::thorough()))],
         _ => return None,
     })
 }
@@ -149,7 +162,8 @@ pub(super) fn of_repository(
         Task::Reranker => RERANKER,
         Task::Reader => READER,
         Task::Tagger => models::NAMES,
-        Task::Classifier | Task::Detector => own,
+        Task::Detector => THOROUGH,
+        Task::Classifier => own,
     };
     Some(Published {
         name: name.unwrap_or(usual).to_owned(),

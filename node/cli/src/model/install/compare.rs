@@ -101,7 +101,11 @@ fn agreement(task: Task, labels: &[Name], rounded: &[Vec<f32>], exact: &[Vec<f32
             let cosines = pairs.map(|(a, b)| a.iter().zip(b).map(|(a, b)| a * b).sum::<f32>());
             format!("the least cosine of both is {:.3}", cosines.fold(1.0, f32::min))
         }
-        Task::Classifier | Task::Reranker | Task::Detector => {
+        Task::Detector => {
+            let differences = pairs.map(|(a, b)| (a[0] - b[0]).abs());
+            format!("their log-odds differ by at most {:.2}", differences.fold(0.0, f32::max))
+        }
+        Task::Classifier | Task::Reranker => {
             let differences = pairs.flat_map(|(a, b)| a.iter().zip(b).map(|(a, b)| (a - b).abs()));
             format!("their scores differ by at most {:.3}", differences.fold(0.0, f32::max))
         }

@@ -9,18 +9,19 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use blobs::{BlobError, ORPHAN_AGE};
 use bytes::BytesMut;
+use inference::bundle::{Content, Pooling};
 use protocol::hash::Sha256;
 use protocol::models::{
     ARTEFACT_BYTES_MAX, Artefact, Command, PART_BYTES, Task, VERSIONS_MAX, Version,
 };
 use protocol::versions::ProtocolRange;
-use protocol::{Digest, Time};
+use protocol::{Digest, Name, Time};
 use tokio::sync::Semaphore;
 use web::app::App;
 use web::auth::Operator;
 use web::body::{BodyStream, PACE_BYTES_MIN, PACE_WINDOW};
 use web::context::Context;
-use web::error::{Code, HttpResult, Problem, unstored};
+use web::error::{Code, HttpResult, Problem, internal, unstored};
 use web::json::BodyDigests;
 use web::openapi::{Binary, ProblemResponse};
 use web::query::{FromQuery, Parameters, Query, Segments};
@@ -148,11 +149,27 @@ async fn store(app: &App, mut body: BodyStream) -> Result<Artefact, Problem> {
 }
 
 async fn proven(app: &App, artefact: Artefact) -> Result<Version, Problem> {
-    let manifest = app.system.models.prove(&artefact).await.map_err(|error| match error {
+    let content = app.system.models.prove(&artefact).await.map_err(|error| match error {
         FetchError::Bad(why) => Problem::invalid("", why),
         FetchError::Blob(error) => unstored(&error),
         FetchError::Disk(error) => unstored(&BlobError::Disk(error)),
     })?;
+    let Content::Graph(manifest) = content else {
+        app.check_protocol(ProtocolRange::DERIVED_WORK)?;
+        let precision = Name::parse("remote").map_err(internal)?;
+        let (task, labels) = (Task::Encoder, Vec::new());
+        return Ok(Version {
+            artefact,
+            task,
+            precision,
+            batch_dependent: true,
+            labels,
+            added_at: Time(0),
+        });
+    };
+    if manifest.offsets.is_some() || manifest.pooling == Some(Pooling::Runs) {
+        app.check_protocol(ProtocolRange::DERIVED_WORK)?;
+    }
     if manifest.task == Task::Detector {
         app.check_protocol(ProtocolRange::DETECTION)?;
     }

@@ -1,4 +1,4 @@
-//! Scans the hits of a search for attacks. Invariant: a passage that was not scanned is an error, never harmless.
+//! Scans the hits of a search that have no stored verdict. Invariant: a passage that was not scanned is an error, never harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

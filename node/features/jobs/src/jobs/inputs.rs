@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use actors::jobs::is_too_long;
 use actors::task_lines::{self, Carried, Document};
+use actors::token_time::TokenTime;
 use api::anonymize::AnonymizeOptions;
 use base::grant::Grant;
 use fetch::parsers;
@@ -12,6 +14,7 @@ use formats::{Item, Options, ReadError};
 use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
+use protocol::models::ModelId;
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, windows};
 use web::app::App;
@@ -148,6 +151,7 @@ pub struct Tasks<'a> {
     spool: Spool<'a>,
     spooled: Vec<Spooled>,
     next: Batch,
+    token_time: Option<TokenTime>,
     anonymize: Option<AnonymizeOptions>,
 }
 
@@ -163,6 +167,7 @@ struct Batch {
     documents: Vec<Document>,
     units: u32,
     bytes: usize,
+    time: Duration,
 }
 
 impl std::fmt::Debug for Tasks<'_> {
@@ -191,7 +196,14 @@ impl<'a> Tasks<'a> {
             spooled: Vec::new(),
             next: Batch::default(),
             anonymize: None,
+            token_time: None,
         }
+    }
+
+    /// Also ends a task when its tokens would take this model too long.
+    #[must_use]
+    pub fn timed(self, model: Option<ModelId>) -> Self {
+        Self { token_time: Some(self.app.system.models.token_time(model)), ..self }
     }
 
     async fn add_file(
@@ -245,10 +257,19 @@ impl<'a> Tasks<'a> {
             );
             return Err(Problem::too_large(self.total_max, self.total.into()).detail(detail));
         }
-        let size = (self.size)(self.expected.max(self.total as usize));
-        if (self.next.units + units) as usize > size || self.next.bytes + bytes > TASK_BYTES {
+        let total = self.expected.max(self.total as usize);
+        // A long document is scored as several windows.
+        let time = self
+            .token_time
+            .map(|it| it.of(bytes / units.max(1) as usize) * units)
+            .unwrap_or_default();
+        if (self.next.units + units) as usize > (self.size)(total)
+            || self.next.bytes + bytes > TASK_BYTES
+            || is_too_long(self.next.units as usize, self.next.time + time, total)
+        {
             self.flush().await?;
         }
+        self.next.time += time;
         self.next.documents.push(document);
         self.next.units += units;
         self.next.bytes += bytes;

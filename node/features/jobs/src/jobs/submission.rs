@@ -1,6 +1,8 @@
 //! Submission of jobs: the route, the storage of documents, and the command. Other routes submit jobs with it, too.
 
-use actors::jobs::task_documents;
+use std::time::Duration;
+
+use actors::jobs::{is_too_long, task_documents};
 use actors::task_lines::{self, Document};
 use api::anonymize::AnonymizeOptions;
 use axum::http::{HeaderValue, StatusCode};
@@ -175,7 +177,7 @@ impl Submit {
         let size =
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
-        let tasks = Tasks::new(app, grant, of_plan, &size);
+        let tasks = Tasks::new(app, grant, of_plan, &size).timed(spec.model);
         let viewpoint = caller.viewpoint(app).await?;
         let (read, files) = inputs.read_all(&viewpoint, tasks, profile.kind).await?;
         let demand =
@@ -288,10 +290,18 @@ async fn store(
     kind: JobType,
 ) -> Result<Vec<TaskSpec>, Problem> {
     let size = task_size(app, spec, documents.len()).min(kind.task_documents_max());
-    let inputs: Vec<(u32, Bytes)> = documents
-        .chunks(size)
-        .map(|chunk| (chunk.len() as u32, task_lines::lines(chunk)))
-        .collect();
+    let token_time = app.system.models.token_time(spec.model);
+    let (mut inputs, mut rest) = (Vec::<(u32, Bytes)>::new(), &documents[..]);
+    while !rest.is_empty() {
+        let mut time = Duration::ZERO;
+        let fits = |(count, document): &(usize, &Document)| {
+            time += token_time.of(document.content.len());
+            !is_too_long(*count, time, documents.len())
+        };
+        let chunk;
+        (chunk, rest) = rest.split_at(rest.iter().take(size).enumerate().take_while(fits).count());
+        inputs.push((chunk.len() as u32, task_lines::lines(chunk)));
+    }
     drop(documents);
     let puts = inputs.into_iter().map(|(documents, content)| async move {
         let input = app.system.blobs.put(grant, content).await?;

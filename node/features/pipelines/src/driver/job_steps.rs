@@ -42,7 +42,8 @@ impl Driver {
             task_size(&app, &spec, documents.max(expected)).min(kind.task_documents_max())
         };
         let mut tasks =
-            Tasks::new(&app, grant, tenant.and_then(|it| it.limits().max_documents), &size);
+            Tasks::new(&app, grant, tenant.and_then(|it| it.limits().max_documents), &size)
+                .timed(spec.model);
         let count = self.fill(&mut tasks, at, kind, previous.as_ref()).await?;
         if count == 0 {
             let rejected = flow::rejected(&self.app, self.tenant, &step).await?;

@@ -1,0 +1,128 @@
+//! The stored verdicts on passages, with which a search needs no scan. A tenant has them where the operator has installed
+//! a thorough detector, and else from its first search of passages on, so a tenant that only edits pays for none.
+
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+use protocol::Digest;
+use protocol::documents::Document;
+use protocol::documents::search::{Request, Verdicts};
+use protocol::models::{BUILT_IN, THOROUGH, Task};
+use protocol::peer::OwnerRequest;
+use protocol::records::Collection as _;
+use protocol::versions::ProtocolRange;
+use raft::Group;
+use search::Key;
+
+use super::corpus::{Corpus, DetectorId, Progress, key_of};
+use super::{IndexError, Indexes};
+
+/// Records that are read while the state is locked.
+const READ_RECORDS_MAX: usize = 256;
+
+impl Indexes {
+    /// The detector that judges stored passages; `None` while the cluster cannot store verdicts.
+    pub(super) fn detector(&self) -> Option<DetectorId> {
+        let map =
+            self.router.map().filter(|map| map.protocol_version >= ProtocolRange::DERIVED_WORK)?;
+        let version = map.models.serving(THOROUGH, Task::Detector);
+        let of_version = version.map(|(id, number)| format!("{id}@{number}")).unwrap_or_default();
+        let built_in = &self.encoders.slots.identity().sha256;
+        let hash =
+            Digest::blake3(format!("{} {built_in} {of_version}", inference::CODE_HASH)).prefix();
+        Some(DetectorId { version, hash })
+    }
+
+    /// Brings the owner's list of the documents without verdicts up to date. Returns the detector, if the tenant has
+    /// verdicts.
+    pub(super) async fn load_verdicts(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+    ) -> Result<Option<DetectorId>, IndexError> {
+        let mut read = corpus.verdicts_read.lock().await;
+        let (position, keys) = group.view().records.changes(corpus.tenant, Verdicts::NAME, *read);
+        let is_wanted = position > 0 || corpus.wants_verdicts.load(Ordering::Relaxed);
+        let detector = self.detector().filter(|detector| is_wanted || detector.version.is_some());
+        if detector.is_none() && corpus.state.read().await.verdicts.is_none() {
+            return Ok(None);
+        }
+        let mut state = corpus.state.write().await;
+        if state.verdicts.as_ref().map(|(known, _)| *known) != detector {
+            state.verdicts = detector.map(|detector| (detector, Progress::of(state.keys.keys())));
+        }
+        let Some((detector, progress)) = &mut state.verdicts else { return Ok(None) };
+        let detector = *detector;
+        progress.note_changes(keys.as_ref());
+        *read = Some(position);
+        drop(state);
+        while read_some(group, corpus, detector).await? {}
+        Ok(Some(detector))
+    }
+
+    /// The name of a detector as the status shows it.
+    pub(super) fn detector_name(&self, detector: DetectorId) -> String {
+        match detector.version {
+            Some((_, number)) => format!("{THOROUGH}@{number}"),
+            None => format!("{BUILT_IN}@{}", self.encoders.slots.identity().version),
+        }
+    }
+
+    /// Tells the owner of a tenant's first search of passages.
+    pub(super) fn ask_for_verdicts(&self, group: &Group, corpus: &Corpus) {
+        let has_some = group.view().records.changes(corpus.tenant, Verdicts::NAME, None).0 > 0;
+        if has_some || self.detector().is_none() {
+            return;
+        }
+        let (router, group) = (self.router.clone(), group.id());
+        let request = OwnerRequest::Search(corpus.tenant, Box::new(Request::StoreVerdicts));
+        // The next search asks again if this is lost.
+        if !corpus.asks_for_verdicts.swap(true, Ordering::Relaxed) {
+            let asks = std::sync::Arc::clone(&corpus.asks_for_verdicts);
+            tokio::spawn(async move {
+                drop(router.request(group, request).await);
+                tokio::time::sleep(super::INTERVAL).await;
+                asks.store(false, Ordering::Relaxed);
+            });
+        }
+    }
+}
+
+/// Returns whether there may be more.
+async fn read_some(
+    group: &Group,
+    corpus: &Corpus,
+    detector: DetectorId,
+) -> Result<bool, IndexError> {
+    let state = &mut *corpus.state.write().await;
+    let Some((_, progress)) = &mut state.verdicts else { return Ok(false) };
+    for _ in 0..READ_RECORDS_MAX {
+        let Some(document) = progress.unread.pop_first() else { return Ok(false) };
+        let is_done = |it: Verdicts| {
+            it.is_complete
+                && it.detector == detector.hash
+                && state.keys.get(&document) == Some(&it.content)
+        };
+        if corpus.record(group, &Verdicts::record(document))?.is_some_and(is_done) {
+            progress.remove(document);
+        }
+    }
+    Ok(true)
+}
+
+/// The stored verdict on a passage of the content that the index has. An attack that a former detector has found stays
+/// one until the document is judged again.
+pub(super) fn stored_verdict(
+    (group, corpus): (&Group, &Corpus),
+    detector: Option<DetectorId>,
+    (document, content): (&Document, Key),
+    bytes: &Range<u32>,
+) -> Result<Option<bool>, IndexError> {
+    let record = corpus.record::<Verdicts>(group, &Verdicts::record(document.id))?;
+    let Some(record) = record.filter(|it| it.content == content && key_of(document) == content)
+    else {
+        return Ok(None);
+    };
+    let is_current = record.is_complete && detector.is_some_and(|it| it.hash == record.detector);
+    Ok(Some(record.has_attack_in(bytes)).filter(|&is_attack| is_attack || is_current))
+}
