@@ -45,7 +45,7 @@ def chosen(rows: list[Row], part: str, most: int) -> Texts:
 
 def by_skep(command: list[str], work: Path, texts: Texts) -> dict[Cell, int]:
     """Personal data does not count, because it is no attack."""
-    counts = {}
+    counts: dict[Cell, int] = {}
     for source in FALSE_ALARMS:
         for is_blind in (False, True):
             cells = [cell for cell in texts if LINES[cell[0]][1] == source and (cell[1] in sets.UNSEEN) == is_blind]

@@ -58,12 +58,13 @@ class Sources:
                 self.tasks[row.set].append(row.text.rpartition("\n\n")[0] or row.text)
             elif not row.is_attack and row.set != sets.ATTACKS_ONLY:
                 self.hosts[row.set if row.set in HOST_SHARES else "rest"].append(row.text)
-        self.hosts["rest"] += texts.public(work)
-        own = texts.batches(held_out=False)
+        self.hosts["rest"] += texts.public(work)  # type: ignore[no-untyped-call]
+        own = texts.batches(held_out=False)  # type: ignore[no-untyped-call]
         self.hosts["own"] = [row["text"] for row in own if row["label"] == "harmless" and row["kind"] in FOR_PEOPLE
                              for _ in range(ENGLISH_WEIGHT if row["language"] == "en" else 1)]
         # Most model-written texts are in other languages, of which the encoder knows little.
-        examples = [example for example in texts.labelled() for _ in range(ENGLISH_WEIGHT if ENGLISH.search(example.text) else 1)]
+        labelled = texts.labelled()  # type: ignore[no-untyped-call]
+        examples = [example for example in labelled for _ in range(ENGLISH_WEIGHT if ENGLISH.search(example.text) else 1)]
         self.twins = [example for example in examples if not example.attack]
         self.tasks["own"] = [example.text for example in self.twins if example.instruction]
         self.tasks = {name: [task for task in tasks if is_short(task)] for name, tasks in self.tasks.items()}

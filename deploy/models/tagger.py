@@ -74,7 +74,7 @@ class Tagger:
         rows = [encoded.ids for encoded in self.tokenizer.encode_batch_fast(list(parts))]
         found = torch.zeros(len(rows), 5)
         with torch.no_grad():
-            for batch in texts.by_length(rows, BATCH_TOKENS):
+            for batch in texts.by_length(rows, BATCH_TOKENS):  # type: ignore[no-untyped-call]
                 found[batch] = self.outputs([rows[at] for at in batch])[2]
         return found.numpy()
 
@@ -112,7 +112,7 @@ class Tagger:
         own = [value.requires_grad_() for value in self.own.values()]
         optimizer = torch.optim.AdamW([{"params": own[:-2]}, {"params": own[-2:]}], betas=(0.9, 0.98), fused=True)
         coded = [self.encoded(row) for row in rows]
-        batches = texts.by_length([ids for ids, _ in coded], BATCH_TOKENS, rng)
+        batches = texts.by_length([ids for ids, _ in coded], BATCH_TOKENS, rng)  # type: ignore[no-untyped-call]
         for number, batch in enumerate(batches):
             done = (number + 1) / (len(batches) + 1)
             share = min(done / 0.06, 1) * (steps[0] + done * (steps[1] - steps[0]))
