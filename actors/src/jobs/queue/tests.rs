@@ -212,7 +212,7 @@ fn one_task_is_next_beside_a_hundred_thousand() {
     let mut bench = Bench::new();
     bench.tenant(1, 1, Override::Plan);
     bench.tenant(2, 1, Override::Plan);
-    for job in 0..2_500 {
+    for job in 1..=2_500 {
         bench.submit(1, job, &[16; 40], JobSpec::default());
     }
     bench.lease(100);
@@ -230,7 +230,7 @@ fn under_saturation_tenants_have_their_weights() {
     let mut bench = Bench::new();
     bench.tenant(1, 1, Override::Plan);
     bench.tenant(2, 4, Override::Plan);
-    for job in 0..100 {
+    for job in 1..=100 {
         bench.submit(1, job, &[16; 40], JobSpec::default());
         bench.submit(2, 1_000 + job, &[64; 10], JobSpec::default());
     }
@@ -254,7 +254,7 @@ proptest! {
     ) {
         let mut bench = Bench::new();
         bench.tenant(1, 1, Override::Plan);
-        for job in 0..older {
+        for job in 1..=older {
             bench.now.0 += 1;
             bench.submit(1, job as u128, &[16], of(Priority::Normal));
         }
