@@ -1,7 +1,8 @@
 """Trains the built-in detector: two linear models over hashed features. One finds attacks, the other instructions to a
 model, which count only in a document. Writes docrisk.onnx, golden.json and manifest.toml.
 
-    train_fast.py WORK        # from the public sets to these files
+    train_fast.py WORK          # from the public sets to these files; the model for attacks stays as committed
+    train_fast.py WORK --all    # replaces that model too, which changes the verdicts of prompts
 
 It also writes WORK/blind.onnx for measure.py, from the same training without sets.UNSEEN, and prints the recall of that
 on the tuning half.
@@ -16,8 +17,10 @@ from functools import cache
 from pathlib import Path
 
 import numpy as np
+import onnx
 import onnxruntime
 from onnx import TensorProto as T
+from onnx.numpy_helper import from_array, to_array
 from safetensors.numpy import load_file
 from sklearn.cluster import KMeans
 from sklearn.preprocessing import normalize
@@ -211,6 +214,17 @@ def train(work, is_blind):
     return graph(attack, instruction.scaled(INSTRUCTION_SLOPE, offset), for_prompts)
 
 
+def with_committed_attacks(trained: bytes) -> bytes:
+    """Takes all weights from the committed file but the second of two columns, which is the model for instructions."""
+    model = onnx.load_from_string(trained)
+    for new, old in zip(model.graph.initializer, onnx.load(texts.HERE / "docrisk.onnx").graph.initializer, strict=True):
+        values = to_array(old).copy()
+        if values.shape[-1:] == (2,):
+            values[..., 1] = to_array(new)[..., 1]
+        new.CopyFrom(from_array(values, new.name))
+    return model.SerializeToString()
+
+
 def outputs(session, window):
     scale = 1 / np.sqrt(np.float32([[len(ids(window)) + linear.SMOOTHING]]))
     return session.run(None, {"ids": ids(window)[None], "scale": scale})[0][0].astype(int).tolist()
@@ -237,15 +251,16 @@ def write(model):
         + "".join(f"{key} = {json.dumps(value)}\n" for key, value in manifest.items()))
 
 
-def main(work):
+def main(work, is_all):
     sets.prepare(work)
     if not (texts.HERE / "docrisk.vocab").exists():
         pieces, concepts = vocabulary([example.text for example in texts.labelled()] + texts.public(work))
         (texts.HERE / "docrisk.concepts").write_bytes(concepts.tobytes())
         (texts.HERE / "docrisk.vocab").write_text("".join(f"{piece}\n" for piece in pieces.pieces))
     (work / "blind.onnx").write_bytes(train(work, is_blind=True))
-    write(train(work, is_blind=False))
+    model = train(work, is_blind=False)
+    write(model if is_all else with_committed_attacks(model))
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    main(Path(sys.argv[1]), "--all" in sys.argv)
