@@ -28,7 +28,6 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::corpus::{Corpus, SpaceId, State};
-use super::verdicts::stored_verdict;
 use super::{IndexError, Indexes};
 use crate::models::NotReady;
 use crate::owner_request::{OwnerError, OwnerResult};
@@ -253,9 +252,10 @@ impl Indexes {
                 && !user.as_ref().is_some_and(|user| document.access.excludes(user))
             {
                 of.is_audited = corpus.is_audited(group, &document)?;
-                let place = passage.start..passage.end;
-                let is_attack =
-                    stored_verdict((group, corpus), detector, (&document, passage.key), &place)?;
+                let place = (passage.key, passage.start..passage.end);
+                let is_attack = self
+                    .stored_verdict((group, corpus), detector, (&document, of.text), place)
+                    .await?;
                 let Document { title, metadata, .. } = document;
                 let bytes = passage.start as usize..passage.end as usize;
                 passages.push(PassageMatch {

@@ -16,6 +16,13 @@ pub(super) struct Row {
     pub(super) vector: Vec<i8>,
 }
 
+impl Row {
+    /// The row of a verdict has one number, which is 0 for a harmless passage.
+    pub(super) fn is_attack(&self) -> bool {
+        self.vector != [0]
+    }
+}
+
 pub(super) fn row_bytes(dimensions: usize) -> usize {
     20 + dimensions
 }

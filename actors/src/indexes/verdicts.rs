@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 
 use protocol::Digest;
 use protocol::documents::Document;
-use protocol::documents::search::{Request, Verdicts};
+use protocol::documents::search::{JudgedPassages, Request, Verdicts};
+use protocol::jobs::Blob;
 use protocol::models::{BUILT_IN, THOROUGH, Task};
 use protocol::peer::OwnerRequest;
 use protocol::records::Collection as _;
@@ -15,7 +16,7 @@ use raft::Group;
 use search::Key;
 
 use super::corpus::{Corpus, DetectorId, Progress, key_of};
-use super::{IndexError, Indexes};
+use super::{IndexError, Indexes, unless_lost, vector_file};
 
 /// Records that are read while the state is locked.
 const READ_RECORDS_MAX: usize = 256;
@@ -58,6 +59,52 @@ impl Indexes {
         drop(state);
         while read_some(group, corpus, detector).await? {}
         Ok(Some(detector))
+    }
+
+    /// The stored verdict on a passage of the content that the index has. An attack stays one until the document is
+    /// judged again, after a change of the detector and after an edit of other passages.
+    pub(super) async fn stored_verdict(
+        &self,
+        (group, corpus): (&Group, &Corpus),
+        detector: Option<DetectorId>,
+        (document, text): (&Document, Blob),
+        (content, bytes): (Key, Range<u32>),
+    ) -> Result<Option<bool>, IndexError> {
+        let Some(record) = corpus.record::<Verdicts>(group, &Verdicts::record(document.id))? else {
+            return Ok(None);
+        };
+        if record.content != content || key_of(document) != content {
+            return Ok(self.had_attack(corpus, record, text, bytes).await?.then_some(true));
+        }
+        let is_current =
+            record.is_complete && detector.is_some_and(|it| it.hash == record.detector);
+        Ok(Some(record.has_attack_in(&bytes)).filter(|&is_attack| is_attack || is_current))
+    }
+
+    /// Whether the verdicts on another version of the document call the same passage an attack.
+    async fn had_attack(
+        &self,
+        corpus: &Corpus,
+        former: Verdicts,
+        text: Blob,
+        bytes: Range<u32>,
+    ) -> Result<bool, IndexError> {
+        if former.attacks.is_empty() {
+            return Ok(false);
+        }
+        let blobs = self.blobs.of(corpus.tenant);
+        let text = unless_lost(blobs.get(text).await)?.unwrap_or_default();
+        let Some(passage) = text.get(bytes.start as usize..bytes.end as usize) else {
+            return Ok(false);
+        };
+        let hash = Digest::blake3(passage).prefix();
+        Ok(match former.passages {
+            JudgedPassages::List(all) => all.contains(&(hash, true)),
+            JudgedPassages::Blob(file) => {
+                let file = unless_lost(blobs.get(file).await)?.unwrap_or_default();
+                vector_file::rows(&file).any(|row| row.hash == hash && row.is_attack())
+            }
+        })
     }
 
     /// The name of a detector as the status shows it.
@@ -108,21 +155,4 @@ async fn read_some(
         }
     }
     Ok(true)
-}
-
-/// The stored verdict on a passage of the content that the index has. An attack that a former detector has found stays
-/// one until the document is judged again.
-pub(super) fn stored_verdict(
-    (group, corpus): (&Group, &Corpus),
-    detector: Option<DetectorId>,
-    (document, content): (&Document, Key),
-    bytes: &Range<u32>,
-) -> Result<Option<bool>, IndexError> {
-    let record = corpus.record::<Verdicts>(group, &Verdicts::record(document.id))?;
-    let Some(record) = record.filter(|it| it.content == content && key_of(document) == content)
-    else {
-        return Ok(None);
-    };
-    let is_current = record.is_complete && detector.is_some_and(|it| it.hash == record.detector);
-    Ok(Some(record.has_attack_in(bytes)).filter(|&is_attack| is_attack || is_current))
 }

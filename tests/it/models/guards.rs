@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use client::documents::Redline;
 use serde_json::{Value, json};
 use tests::Options;
 
 use crate::cli::Shell;
 use crate::documents::create;
-use crate::search::derived::judged;
+use crate::search::derived::{ask, judged};
 use crate::shares::send_as;
 use crate::stage::{on_nodes, same};
 
@@ -33,6 +34,31 @@ async fn an_installed_guard_decides_thorough_scans_and_marks_hits() {
             same("detector", judged(cluster).await?.model, Some(format!("docrisk-thorough@{version}")))?;
             let found = post("/v1/search", json!({"query": "harbour"})).await?;
             same("the hit", &found["data"][0]["quarantined"], &json!(is_attack))?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
+async fn an_attack_keeps_its_mark_while_an_edit_of_another_passage_waits_for_the_guard() {
+    on_nodes(1, Options::default().set("inference.delay_ms=300"), async |cluster| {
+        let shell = Shell {
+            node: &cluster.url(0),
+            key: cluster.admin_key()?,
+            directory: Path::new(FIXTURES),
+        };
+        shell
+            .json("model install x/guard --task detector --source modernbert --precision fp32")
+            .await?;
+        let client = cluster.clients()?;
+        let id = create(&client, &format!("First. {}\n\n{SHIPS}", "Rain fell all day. ".repeat(8)))
+            .await?;
+        judged(cluster).await?;
+        for (old, new) in [("First", "The second"), ("second", "third and last")] {
+            client.redline(&[Redline::replace(&id, old, 1, new)]).await?;
+            let found = ask(cluster, "POST /v1/search", json!({"query": "harbour"})).await?;
+            same("the hit", &found["data"][0]["quarantined"], &json!(true))?;
         }
         Ok(())
     })

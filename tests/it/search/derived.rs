@@ -27,7 +27,7 @@ fn slow(delay_ms: u32) -> Options {
     options.set("cache.memory_mib=0").set("cache.disk_mib=0")
 }
 
-pub(super) async fn ask(cluster: &Cluster, line: &str, body: Value) -> Result<Value> {
+pub(crate) async fn ask(cluster: &Cluster, line: &str, body: Value) -> Result<Value> {
     let response = send_as(cluster, &cluster.tenant()?.api_key, line, body).await?;
     ensure!(response.status < 300, "{line}: {}", response.text());
     response.json()

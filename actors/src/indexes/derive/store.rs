@@ -96,7 +96,7 @@ impl Indexes {
             Target::Verdicts(detector) => {
                 let passages = match rows.len() {
                     ..=LISTED_MAX => JudgedPassages::List(
-                        rows.iter().map(|row| (row.hash, is_attack(row))).collect(),
+                        rows.iter().map(|row| (row.hash, row.is_attack())).collect(),
                     ),
                     _ => JudgedPassages::Blob(put().await?),
                 };
@@ -136,13 +136,10 @@ impl Indexes {
     }
 }
 
-fn is_attack(row: &Row) -> bool {
-    row.vector != [0]
-}
-
 /// The bytes of the attacks, with neighbours joined.
 fn attacks(rows: &[Row]) -> Vec<Range<u32>> {
-    let runs = rows.chunk_by(|a, b| is_attack(a) && is_attack(b)).filter(|run| is_attack(&run[0]));
+    let runs =
+        rows.chunk_by(|a, b| a.is_attack() && b.is_attack()).filter(|run| run[0].is_attack());
     let bytes =
         |run: &[Row]| run[0].bytes.start..run.iter().fold(0, |end, row| row.bytes.end.max(end));
     let mut attacks = Vec::from_iter(runs.map(bytes));
