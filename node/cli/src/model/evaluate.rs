@@ -79,6 +79,15 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Some(tar) => trial.of_bundle(&scanner, tar, &texts)?,
         None => trial.of_built_in(scanner.scan_from(args.source, &texts).map_err(failed)?)?,
     };
+    let is_lowered = report.threshold.as_ref().is_some_and(|threshold| match *threshold {
+        Threshold::Offset(offset) => offset > 0.0,
+        Threshold::RiskFrom(risk) => risk < inference::QUARANTINE_AT,
+    });
+    if is_lowered {
+        output.note(
+            "this threshold quarantines more than the detector does now: check it on real texts that did not set it",
+        );
+    }
     // Scripts expect the table for the built-in set, also in a pipe.
     if output.is_json() && args.file.is_some() {
         return Ok(output.json(&report)?);
