@@ -308,10 +308,11 @@ async fn reads(cluster: &Cluster, ids: &Ids) -> Result<BTreeMap<String, Value>> 
         );
         reads.insert(target, response.json().unwrap_or_else(|_| response.text().into()));
     }
-    let indexes = reads["/v1/indexes"]["data"].as_array().context("no indexes")?;
-    ensure!(indexes.len() == 2 && indexes.iter().all(|it| it["pending"] == 0), "{indexes:?}");
     let search = json!({"query": "notice period", "mode": "vector"});
     reads.insert("search".to_owned(), send(cluster, "POST /v1/search", search).await?);
+    // The index of verdicts begins with the first search.
+    let indexes = reads["/v1/indexes"]["data"].as_array().context("no indexes")?;
+    ensure!(indexes.len() == 3 && indexes.iter().all(|it| it["pending"] == 0), "{indexes:?}");
     reads.values_mut().for_each(forget_the_moment);
     Ok(reads)
 }
