@@ -89,14 +89,14 @@ pub(crate) async fn node_with_encoder() -> Result<Option<Cluster>> {
 #[tier::faults]
 async fn an_installation_from_a_wrong_source_names_the_cause_and_changes_nothing() -> Result<()> {
     let (cluster, directory) = (Cluster::start(1, Options::default()).await?, tempfile::tempdir()?);
-    std::fs::write(directory.path().join("tokenizer.json"), "{}")?;
+    std::fs::write(directory.path().join("config.json"), "{}")?;
     let shell =
         Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: directory.path() };
     let from_node = format!("model install encoder --source {}", shell.node);
     shell
         .says(&[
-            ("model install encoder --source .", 1, "tokenizer.json does not have the SHA-256"),
-            ("model install encoder --source none", 2, "none/tokenizer.json"),
+            ("model install encoder --source .", 1, "config.json does not have the SHA-256"),
+            ("model install encoder --source none", 2, "none/config.json"),
             (&from_node, 7, "404"),
         ])
         .await?;

@@ -17,9 +17,11 @@ const VOLATILE: [&str; 3] = ["timings", "search_time_ms", "id"];
 
 /// The responses of a user to the requests that depend on all documents.
 async fn overview(team: &Team<'_>, token: &str) -> Result<Vec<Value>> {
-    eventually("vectors", Duration::from_secs(60), async || {
+    eventually("vectors and verdicts", Duration::from_secs(60), async || {
+        // The index of verdicts begins with the first search.
+        team.send(token, "POST /v1/search", json!({"query": "deposit"})).await?.ok(200)?;
         let all = team.get(&team.key, "/v1/indexes").await?.ok(200)?;
-        same("pending", &all["data"][1]["pending"], &json!(0))
+        same("pending", [1, 2].map(|at| &all["data"][at]["pending"]), [&json!(0); 2])
     })
     .await?;
     let mut responses = Vec::new();
