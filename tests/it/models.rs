@@ -58,12 +58,18 @@ async fn models_are_brought_served_switched_and_held() {
 #[tier::models]
 async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
     let Some(cluster) = node_with_encoder().await? else { return Ok(()) };
-    let home = account(&cluster, "vectors", json!({})).await?;
+    has_the_published_cosines(&cluster, "in 8 bits", 0.03).await?;
+    hub::install(&cluster, "encoder-fp32").await?;
+    has_the_published_cosines(&cluster, "in floats", 0.0002).await
+}
+
+async fn has_the_published_cosines(cluster: &Cluster, name: &str, within: f64) -> Result<()> {
+    let home = account(cluster, name, json!({})).await?;
     let texts =
         ["The weather is lovely today.", "It's so sunny outside!", "He drove to the stadium."];
     let documents: Vec<_> =
         texts.iter().enumerate().map(|(i, text)| (format!("d{i}"), (*text).to_owned())).collect();
-    let records = run_at(&cluster, 0, &home, "encoder", &documents).await?;
+    let records = run_at(cluster, 0, &home, "encoder", &documents).await?;
     let vector = |i: usize| -> Result<Vec<f64>> {
         let numbers = records[&format!("d{i}")]["embedding"].as_array().context("no embedding")?;
         Ok(numbers.iter().filter_map(Value::as_f64).collect())
@@ -72,7 +78,10 @@ async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
     same("dimensions", all.each_ref().map(Vec::len), [384; 3])?;
     for (a, b, published) in [(0, 1, 0.6660), (0, 2, 0.1046), (1, 2, 0.1411)] {
         let cosine: f64 = all[a].iter().zip(&all[b]).map(|(x, y)| x * y).sum();
-        ensure!((cosine - published).abs() < 0.0002, "{a} and {b}: {cosine}, not {published}");
+        ensure!(
+            (cosine - published).abs() < within,
+            "{name}, {a} and {b}: {cosine}, not {published}"
+        );
     }
     Ok(())
 }

@@ -100,6 +100,9 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     // Only an empty tenant takes an import.
     let imported = [crate::portability::dataset("imported")];
     crate::portability::import(cluster, &cluster.tenant()?.id, 1, &imported, &[]).await?.ok(200)?;
+    // The verdicts of many passages are a blob.
+    let long = format!("{}\n\n", "The parties meet in spring. ".repeat(5)).repeat(40);
+    send(cluster, "POST /v1/documents", json!({"text": long})).await?;
     send(cluster, "PUT /v1/audit/retention", json!({"retention_days": 400})).await?;
     let gone = crate::stage::account(cluster, "gone", json!({})).await?.id;
     crate::stage::operator(cluster, 0, "DELETE", &format!("/v1/tenants/{gone}"), None)
