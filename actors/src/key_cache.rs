@@ -228,7 +228,7 @@ impl KeyCache {
         for _ in 0..FETCHES_MAX {
             let lease = self.lease(group);
             let id = self.ensure_lease(&lease).await.map_err(KeyLookupError::Unanswered)?;
-            let fence = self.inner.table.fence();
+            let fence = self.inner.table.fence(group, tenant);
             if lease.id() != Some(id) {
                 continue;
             }
@@ -261,16 +261,13 @@ impl KeyCache {
 
     /// Drops invalidated keys. No request that begins after the return uses them.
     pub(crate) fn invalidate(&self, group: GroupId, invalidation: Invalidation) {
-        self.retire(self.inner.table.remove(|key| {
-            key.lease.group == group
-                && invalidation.tenant.is_none_or(|tenant| key.tenant.id == tenant)
-        }));
+        self.retire(self.inner.table.remove(group, invalidation.tenant));
     }
 
     /// Drops all keys of a group: the owner does not know the lease, or the lease has expired.
     fn drop_group(&self, lease: &GroupLease) {
         lease.end();
-        for key in self.inner.table.remove(|key| key.lease.group == lease.group) {
+        for key in self.inner.table.remove(lease.group, None) {
             key.revoke();
         }
     }

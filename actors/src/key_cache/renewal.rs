@@ -123,7 +123,13 @@ impl KeyCache {
             let request =
                 OwnerRequest::Lease { worker: self.inner.me, request_number, held, running };
             let routed = router.request(group, request).await;
-            let answer = routed.result?;
+            let answer = match routed.result {
+                // The owner put the renewal off, and the lease has expired meanwhile. Requests may wait for a new one.
+                Err(OwnerError::Overloaded { .. }) if held.is_some() && valid(lease).is_none() => {
+                    continue;
+                }
+                answer => answer?,
+            };
             if let OwnerResponse::Lease { id, fresh } = answer
                 && fresh == held.is_none()
             {
@@ -144,7 +150,7 @@ impl KeyCache {
         if lease.id() != Some(id) {
             return;
         }
-        let keys = self.inner.table.remove(|key| key.lease.group == lease.group);
+        let keys = self.inner.table.remove(lease.group, None);
         let ended = self.ended(keys);
         let brought = self.return_batches(lease.group, &ended);
         // Requests that need this lease wait meanwhile, so the time is limited.

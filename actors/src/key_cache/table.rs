@@ -5,7 +5,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
-use protocol::Digest;
+use protocol::{Digest, GroupId, TenantId};
 
 use super::cached_key::CachedKey;
 use super::terms::LimitPolicies;
@@ -14,6 +14,8 @@ use super::terms::LimitPolicies;
 pub(super) const KEYS_MAX: usize = 200_000;
 /// Number of locks over which the keys are divided.
 const PARTS: usize = 64;
+/// Counters of removals, over which groups and tenants are spread. A prime.
+const FENCES: usize = 1_021;
 
 /// Different policies that cached keys share. Above it, each key has its own copy.
 const POLICIES_MAX: usize = 1_024;
@@ -49,8 +51,9 @@ fn first_bytes(digest: &Digest) -> u64 {
 #[derive(Debug)]
 pub(super) struct Table {
     parts: Vec<RwLock<Part>>,
-    /// Counts removals: a key that was requested before a removal is not inserted after it.
-    fence: AtomicU64,
+    /// Count the removals of groups and of tenants: a key that was requested before a removal of its own group or
+    /// tenant is not inserted after it.
+    fences: Vec<AtomicU64>,
     /// Keys that were evicted to make room, until their quota is returned.
     evicted: Mutex<Vec<Arc<CachedKey>>>,
     policies: Mutex<HashMap<Box<str>, Arc<LimitPolicies>>>,
@@ -61,7 +64,7 @@ impl Default for Table {
         let parts = (0..PARTS).map(|_| RwLock::default()).collect();
         Self {
             parts,
-            fence: AtomicU64::new(0),
+            fences: (0..FENCES).map(|_| AtomicU64::new(0)).collect(),
             evicted: Mutex::default(),
             policies: Mutex::default(),
         }
@@ -105,17 +108,22 @@ impl Table {
         policies
     }
 
-    /// Number of removals, for [`Self::insert`].
-    pub(super) fn fence(&self) -> u64 {
-        self.fence.load(Ordering::SeqCst)
+    fn removals(&self, group: GroupId, tenant: Option<TenantId>) -> &AtomicU64 {
+        let number = tenant.map_or(u128::from(group.0), |tenant| tenant.0);
+        &self.fences[(number % FENCES as u128) as usize]
     }
 
-    /// Inserts a key and returns it, or the one that another request has inserted meanwhile. `None` when keys were
-    /// removed since `fence`.
+    /// Number of the removals that may concern a tenant, for [`Self::insert`].
+    pub(super) fn fence(&self, group: GroupId, tenant: TenantId) -> u64 {
+        [None, Some(tenant)].map(|it| self.removals(group, it).load(Ordering::SeqCst)).iter().sum()
+    }
+
+    /// Inserts a key and returns it, or the one that another request has inserted meanwhile. `None` when keys of
+    /// its tenant were removed since `fence`.
     pub(super) fn insert(&self, fence: u64, key: Arc<CachedKey>) -> Option<Arc<CachedKey>> {
         let number = first_bytes(&key.digest);
         let mut part = self.part(&key.digest).write().unwrap_or_else(|_| std::process::abort());
-        if self.fence() != fence {
+        if self.fence(key.lease.group, key.tenant.id) != fence {
             return None;
         }
         let now_us = base::clock::boot_us();
@@ -143,22 +151,11 @@ impl Table {
         std::mem::take(&mut *self.evicted())
     }
 
-    /// Removes keys and returns them. A key that is inserted during the walk was requested after the fence was
-    /// raised, or the walk sees it.
-    pub(super) fn remove(&self, gone: impl Fn(&CachedKey) -> bool) -> Vec<Arc<CachedKey>> {
-        self.fence.fetch_add(1, Ordering::SeqCst);
-        let mut removed = Vec::new();
-        for part in &self.parts {
-            let mut part = part.write().unwrap_or_else(|_| std::process::abort());
-            part.retain(|_, key| {
-                let goes = gone(key);
-                if goes {
-                    removed.push(Arc::clone(key));
-                }
-                !goes
-            });
-        }
-        removed
+    /// Removes the keys of a group, or of one of its tenants, and returns them. A key that is inserted during the walk
+    /// was requested after the fence was raised, or the walk sees it.
+    pub(super) fn remove(&self, group: GroupId, tenant: Option<TenantId>) -> Vec<Arc<CachedKey>> {
+        self.removals(group, tenant).fetch_add(1, Ordering::SeqCst);
+        self.forget(|key| key.lease.group == group && tenant.is_none_or(|it| key.tenant.id == it))
     }
 
     /// Removes idle keys and returns them. This is no invalidation: keys that are being fetched are still inserted.

@@ -144,15 +144,26 @@ fn the_end_of_a_window_is_asked_for_ahead_until_it_is_near_and_then_waited_for()
 fn a_view_that_was_invalidated_on_its_way_is_not_cached() {
     let key_cache = KeyCache::new(worker(1));
     let lease = lease(clock::boot_us());
-    let fence = key_cache.inner.table.fence();
-    key_cache.invalidate(GROUP, Invalidation { tenant: Some(TenantId(9)) });
-    assert!(key_cache.inner.table.insert(fence, pass(1, &lease)).is_none());
-    let fence = key_cache.inner.table.fence();
+    for tenant in [Some(TenantId(1)), None] {
+        let fence = key_cache.inner.table.fence(GROUP, TenantId(1));
+        key_cache.invalidate(GROUP, Invalidation { tenant });
+        assert!(key_cache.inner.table.insert(fence, pass(1, &lease)).is_none());
+    }
+    let fence = key_cache.inner.table.fence(GROUP, TenantId(1));
     let first = key_cache.inner.table.insert(fence, pass(1, &lease)).unwrap();
     // Of two keys that were fetched at once, the first serves both.
     let second = key_cache.inner.table.insert(fence, pass(1, &lease)).unwrap();
     assert!(Arc::ptr_eq(&first, &second));
     assert_eq!(key_cache.held(), 1);
+}
+
+#[test]
+fn invalidations_of_other_tenants_and_groups_do_not_hold_a_view_up() {
+    let key_cache = KeyCache::new(worker(1));
+    let fence = key_cache.inner.table.fence(GROUP, TenantId(1));
+    key_cache.invalidate(GROUP, Invalidation { tenant: Some(TenantId(9)) });
+    key_cache.invalidate(GroupId(4), Invalidation { tenant: None });
+    assert!(key_cache.inner.table.insert(fence, pass(1, &lease(clock::boot_us()))).is_some());
 }
 
 #[test]
@@ -163,9 +174,9 @@ fn digests_that_agree_in_the_bytes_of_the_table_are_not_mistaken() {
     other[8] = 8;
     let first = pass_of(Digest(one), 1, &lease);
     let table = &key_cache.inner.table;
-    assert!(table.insert(table.fence(), Arc::clone(&first)).is_some());
+    assert!(table.insert(0, Arc::clone(&first)).is_some());
     assert!(table.get(&Digest(other)).is_none());
-    let second = table.insert(table.fence(), pass_of(Digest(other), 2, &lease)).unwrap();
+    let second = table.insert(0, pass_of(Digest(other), 2, &lease)).unwrap();
     assert!(Arc::ptr_eq(&second, &table.get(&Digest(other)).unwrap()));
     // The first key was evicted, and its quota will be returned.
     assert!(first.is_revoked() && table.get(&Digest(one)).is_none());
@@ -194,9 +205,7 @@ async fn only_invalidated_keys_are_dropped() {
     let lease = lease(clock::boot_us());
     let keys: Vec<_> = (1..=3).map(|tenant| pass(tenant, &lease)).collect();
     for key in &keys {
-        assert!(
-            key_cache.inner.table.insert(key_cache.inner.table.fence(), Arc::clone(key)).is_some()
-        );
+        assert!(key_cache.inner.table.insert(0, Arc::clone(key)).is_some());
     }
     key_cache.invalidate(GroupId(4), Invalidation { tenant: None });
     assert_eq!(key_cache.held(), 3);
