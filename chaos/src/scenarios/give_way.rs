@@ -221,10 +221,10 @@ impl Stage<'_> {
                     ["first", "second"].map(|it| json!({"text": format!("{it} {word}")}));
                 let batch =
                     Call::post("/v1/documents/batch").json(&json!({"documents": documents}))?;
-                let place = || format!("shard {} at node {node}", visitor.shard());
-                visitor.client_at(node).json::<Value>(batch).await.with_context(place)?;
+                let place = |call| format!("{call} on shard {} at node {node}", visitor.shard());
+                visitor.client_at(node).json::<Value>(batch).await.context(place("a batch"))?;
                 let search = Call::post("/v1/search").json(&json!({"query": word}))?;
-                visitor.client_at(node).json::<Value>(search).await.with_context(place)
+                visitor.client_at(node).json::<Value>(search).await.context(place("a search"))
             }))
             .await?;
         }
