@@ -109,7 +109,7 @@ impl Table {
     }
 
     fn removals(&self, group: GroupId, tenant: Option<TenantId>) -> &AtomicU64 {
-        let number = tenant.map_or(u128::from(group.0), |tenant| tenant.0);
+        let number = tenant.map_or_else(|| group.0.into(), |tenant| tenant.0);
         &self.fences[(number % FENCES as u128) as usize]
     }
 
