@@ -69,6 +69,33 @@ async fn the_jobs_of_a_run_follow_the_grants_of_its_documents_also_after_the_run
 }
 
 #[tier::api]
+async fn a_pipeline_stores_a_document_that_is_restricted_from_its_first_moment() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let reader = team.user("reader", "viewer").await?;
+        let other = team.user("other", "editor").await?;
+        let store = json!({"name": "store", "type": "store", "options": {"restricted": true}});
+        team.send(&team.key, "PUT /v1/pipelines/p", json!({"steps": [store]})).await?.ok(200)?;
+        let run = async |content: &str| {
+            let input = json!({"documents": [{"id": "lease", "content": content}]});
+            let run = team.send(&team.key, "POST /v1/pipelines/p/runs", input).await?.ok(202)?;
+            ended(&cluster.clients_of(&team.key)?, &text(&run, "id")?).await
+        };
+        run(SECRET).await?;
+        let id = text(&team.get(&team.key, "/v1/documents").await?.ok(200)?["data"][0], "id")?;
+        let document = format!("/v1/documents/{id}");
+        same("without a grant", team.get(&reader, &document).await?.status, 404)?;
+        ensure!(!team.get(&other, "/v1/events").await?.text().contains(&id), "an event has its id");
+
+        team.restrict(&id, grant("reader", "viewer")).await?;
+        run("The second version.").await?;
+        same("version", &team.get(&reader, &document).await?.ok(200)?["version"], &json!(2))?;
+        same("the other user", team.get(&other, &document).await?.status, 404)
+    })
+    .await;
+}
+
+#[tier::api]
 async fn an_erasure_removes_a_document_from_the_jobs_of_completed_and_failed_runs() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;

@@ -37,7 +37,7 @@ pub(crate) fn portable() -> Kind {
     Kind::new(|pipeline: &mut Pipeline, import| {
         import.app.check_protocol(ProtocolRange::FEED)?;
         require((1..=STEPS_MAX).contains(&pipeline.steps.len()), "steps")?;
-        check(&pipeline.steps)
+        check(import.app, &pipeline.steps)
     })
 }
 
@@ -47,7 +47,7 @@ pub(crate) async fn check_caller(app: &App, caller: &Caller<JOBS_WRITE>) -> Resu
     caller.viewpoint(app).await?.check_unlimited()
 }
 
-fn check(steps: &[PipelineStep]) -> Result<(), Problem> {
+fn check(app: &App, steps: &[PipelineStep]) -> Result<(), Problem> {
     let bytes = serde_json::to_vec(steps).map_err(internal)?.len();
     if bytes > STEPS_BYTES_MAX {
         return Err(Problem::too_large(STEPS_BYTES_MAX as u64, bytes as u64));
@@ -56,6 +56,9 @@ fn check(steps: &[PipelineStep]) -> Result<(), Problem> {
         if let Some(name) = options::unfit(*kind, options) {
             let detail = format!("is no option of the type {}", kind.name());
             return Err(Problem::invalid(format!("/steps/{at}/options/{name}"), detail));
+        }
+        if options.restricted.is_some() {
+            app.check_protocol(ProtocolRange::AUDITED_ACCESS)?;
         }
     }
     Graph::check(steps)
@@ -111,7 +114,7 @@ async fn put(
     check_caller(&app, &caller).await?;
     let write = caller.idempotent_write(body.digests);
     let pipeline = Pipeline { name: key(path)?, steps: body.value.0 };
-    check(&pipeline.steps)?;
+    check(&app, &pipeline.steps)?;
     app.put_record(&caller, pipeline, &conditions, &write).await
 }
 

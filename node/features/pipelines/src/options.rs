@@ -61,6 +61,8 @@ pub(crate) fn read(object: &mut Object<'_, '_>) -> Option<StepOptions> {
                 .parsed(RecordKey::parse)
                 .map(|it| it.to_string())
         }),
+        restricted: object
+            .optional("restricted", |it| it.about("store: restrict the documents").boolean()),
         model: object.optional("model", |name| {
             name.about("embed, rebuild_index: an encoder")
                 .parsed(Name::parse)
@@ -76,7 +78,7 @@ pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
         StepType::Crawl => &["url", "max_depth", "max_pages", "include", "exclude", "sitemaps"],
         StepType::Scan => &["depth", "source", "max_quarantined_percent"],
         StepType::Anonymize => &["entities", "mode"],
-        StepType::Store => &["collection"],
+        StepType::Store => &["collection", "restricted"],
         StepType::Embed | StepType::RebuildIndex => &["model"],
     };
     let taken = [of_type, &["retries", "retry_delay_s", "max_failed_percent"]].concat();

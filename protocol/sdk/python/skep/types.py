@@ -2381,6 +2381,8 @@ class NewStepOptions(TypedDict, total=False):
     """The form of a replacement; `label` if absent"""
     model: str | None
     """embed, rebuild_index: an encoder"""
+    restricted: bool | None
+    """store: restrict the documents"""
     retries: int | None
     """Further attempts after a failure; none if absent"""
     retry_delay_s: int | None
@@ -3914,6 +3916,7 @@ class StepOptions:
     max_quarantined_percent: int | None = None
     mode: str | None = None
     model: str | None = None
+    restricted: bool | None = None
     retries: int | None = None
     retry_delay_s: int | None = None
     sitemaps: bool | None = None

@@ -2262,6 +2262,8 @@ export interface NewStepOptions {
   mode?: 'label' | 'mask' | 'hash';
   /** embed, rebuild_index: an encoder */
   model?: string;
+  /** store: restrict the documents */
+  restricted?: boolean;
   /** Further attempts after a failure; none if absent */
   retries?: number;
   /** The pause before each; 60 if absent */
@@ -3758,6 +3760,7 @@ export interface StepOptions {
   max_quarantined_percent?: number | null;
   mode?: string | null;
   model?: string | null;
+  restricted?: boolean | null;
   retries?: number | null;
   retry_delay_s?: number | null;
   sitemaps?: boolean | null;

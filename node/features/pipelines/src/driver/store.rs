@@ -56,6 +56,7 @@ impl Driver {
                 let stages = stages.remove(&document.id).unwrap_or_default();
                 batch.push(NewDocument {
                     collection: collection.clone(),
+                    is_restricted: step.definition.options.restricted.unwrap_or(false),
                     ..self.new_document(document, stages)
                 });
                 if batch.len() == BATCH_DOCUMENTS || bytes >= BATCH_BYTES {
