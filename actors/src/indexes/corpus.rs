@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use protocol::documents::search::{Encoder, Generations, Match, Tag};
 use protocol::documents::{Document, Policy};
@@ -37,10 +37,12 @@ pub(super) struct Corpus {
     pub(super) vectors_read: Mutex<Option<u64>>,
     /// The same for those of verdicts, on the owner.
     pub(super) verdicts_read: Mutex<Option<u64>>,
-    /// The owner has heard of a search of passages.
+    /// The owner has heard of a search of passages, and has not judged all documents since.
     pub(super) wants_verdicts: AtomicBool,
     /// This replica has just told the owner of one.
     pub(super) asks_for_verdicts: Arc<AtomicBool>,
+    /// The position of the documents when it last did.
+    pub(super) verdicts_asked_at: AtomicU64,
     pub(super) may_lack_vectors: AtomicBool,
     pub(super) has_vector_task: AtomicBool,
     /// Asks for another attempt to read lost documents.
@@ -178,6 +180,7 @@ impl Corpus {
             verdicts_read: Mutex::default(),
             wants_verdicts: AtomicBool::default(),
             asks_for_verdicts: Arc::default(),
+            verdicts_asked_at: AtomicU64::default(),
             may_lack_vectors: AtomicBool::default(),
             has_vector_task: AtomicBool::default(),
             may_have_healed: AtomicBool::default(),

@@ -150,7 +150,8 @@ impl Indexes {
             )
         });
         let results = join_all(results).await;
-        let (mut has_computed, mut failure) = (false, None);
+        let mut has_computed = false;
+        let mut failure = None;
         for ((_, parts), results) in tasks.into_iter().zip(results) {
             match results {
                 Ok(results) => {
@@ -210,7 +211,9 @@ fn backlog(state: &State, target: Target, speed: Speed) -> Option<Backlog> {
 fn next_pending(state: &mut State, target: Target, speed: Speed) -> Vec<Pending> {
     let Some(progress) = state.progress(target) else { return Vec::new() };
     let later = progress.pending.range((progress.last.map_or(Unbounded, Excluded), Unbounded));
-    let (mut found, mut time, mut bytes) = (Vec::new(), Duration::ZERO, 0);
+    let mut found = Vec::new();
+    let mut time = Duration::ZERO;
+    let mut bytes = 0;
     for &document in
         later.chain(&progress.pending).take(progress.pending.len().min(TURN_DOCUMENTS_MAX))
     {
@@ -218,7 +221,8 @@ fn next_pending(state: &mut State, target: Target, speed: Speed) -> Vec<Pending>
         let text = state.entries[&content].text;
         let unstored = progress.unstored.get(&document).cloned().unwrap_or_default();
         found.push(Pending { document, content, text, unstored });
-        (time, bytes) = (time + speed.of_document(text.bytes), bytes + text.bytes as usize);
+        time += speed.of_document(text.bytes);
+        bytes += text.bytes as usize;
         if time >= TURN_TIME * speed.slots || bytes >= TURN_BYTES_MAX {
             break;
         }
@@ -245,7 +249,8 @@ fn tasks(documents: &[Passages], target: Target, speed: Speed) -> Vec<(Work, Vec
     let (titles, passages): (Vec<_>, Vec<_>) = missing.partition(|(_, part)| part.is_title());
     let time_max = (total / speed.slots).clamp(TASK_TIME_MIN, TASK_TIME);
     let mut tasks: Vec<(Work, Vec<Missing>)> = Vec::new();
-    let (mut time, mut bytes) = (Duration::ZERO, 0);
+    let mut time = Duration::ZERO;
+    let mut bytes = 0;
     for missing in passages.into_iter().chain(titles) {
         let work = match target {
             Target::Vectors((_, encoder)) => Work::Vectors(encoder),
@@ -253,14 +258,16 @@ fn tasks(documents: &[Passages], target: Target, speed: Speed) -> Vec<(Work, Vec
             Target::Verdicts(detector) => Work::Verdicts(detector.version),
         };
         let own = bytes_of(&missing);
-        (time, bytes) = (time + speed.of(own), bytes + own);
+        time += speed.of(own);
+        bytes += own;
         match tasks
             .last_mut()
             .filter(|task| task.0 == work && time <= time_max && bytes <= TASK_BYTES_MAX)
         {
             Some((_, parts)) => parts.push(missing),
             None => {
-                (time, bytes) = (speed.of(own), own);
+                time = speed.of(own);
+                bytes = own;
                 tasks.push((work, vec![missing]));
             }
         }

@@ -38,8 +38,10 @@ impl Indexes {
             }
         }
         let mut targets = Vec::from_iter(usable.iter().map(|&space| Target::Vectors(space)));
-        targets.extend(self.load_verdicts(group, corpus).await?.map(Target::Verdicts));
+        let detector = self.load_verdicts(group, corpus).await?;
+        targets.extend(detector.filter(|&it| corpus.is_judging(it)).map(Target::Verdicts));
         let worked = self.derive(group, corpus, &targets).await?;
+        corpus.rest_if_judged().await;
         let changed = if usable.is_empty() {
             // The tenant has no encoder yet, or the operator has removed it.
             let tried = now.as_ref().and_then(|now| now.next.as_ref()).map(|next| next.encoder);

@@ -133,7 +133,9 @@ impl Indexes {
                 Ok(SearchResponse::Status(self.status(group, &corpus, user.as_ref()).await?))
             }
             Request::StoreVerdicts => {
-                self.current(group, tenant).await?.wants_verdicts.store(true, Ordering::Relaxed);
+                let corpus = self.current(group, tenant).await?;
+                corpus.wants_verdicts.store(true, Ordering::Relaxed);
+                corpus.may_lack_vectors.store(true, Ordering::Relaxed);
                 Ok(SearchResponse::Status(Vec::new()))
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
@@ -269,9 +271,8 @@ impl Indexes {
                 });
             }
         }
-        if passages.iter().any(|passage| passage.is_attack.is_none()) {
-            self.ask_for_verdicts(group, corpus);
-        }
+        let lacks_verdict = passages.iter().any(|passage| passage.is_attack.is_none());
+        self.ask_for_verdicts(group, corpus, lacks_verdict);
         Ok(SearchResponse::Passages(Passages { passages, weights, encoder }))
     }
 

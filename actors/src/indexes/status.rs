@@ -21,7 +21,8 @@ impl Indexes {
         user: Option<&UserId>,
     ) -> Result<Vec<IndexStatus>, IndexError> {
         self.load_vectors(group, corpus).await?;
-        let detector = self.load_verdicts(group, corpus).await?.map(|it| self.detector_name(it));
+        let detector = self.load_verdicts(group, corpus).await?;
+        let detector = detector.map(|it| (self.detector_name(it), corpus.is_judging(it)));
         let resting =
             super::derive::may_work(group, corpus.tenant).err().map(|why| why.to_string());
         let state = corpus.state.read().await;
@@ -51,7 +52,7 @@ fn status(
     user: Option<&UserId>,
     lost: usize,
     resting: Option<&str>,
-    detector: Option<String>,
+    detector: Option<(String, bool)>,
 ) -> Vec<IndexStatus> {
     let of = |kind: &str, status: &str| IndexStatus {
         kind: kind.to_owned(),
@@ -70,15 +71,16 @@ fn status(
             .map(str::to_owned);
         IndexStatus { pending, documents: documents - pending, resting, ..shown }
     };
-    let verdicts = state.verdicts.as_ref().zip(detector).map(|((_, progress), model)| {
-        let pending = progress.pending.iter().filter_map(|id| state.keys.get(id));
-        let passages =
-            state.text.without(&pending.chain(&hidden).copied().collect()).passages() as usize;
-        with_progress(
-            IndexStatus { model: Some(model), passages, ..of("verdict", "active") },
-            progress,
-        )
-    });
+    let verdicts =
+        state.verdicts.as_ref().zip(detector).map(|((_, progress), (model, is_judging))| {
+            let pending = progress.pending.iter().filter_map(|id| state.keys.get(id));
+            let passages =
+                state.text.without(&pending.chain(&hidden).copied().collect()).passages() as usize;
+            let shown = IndexStatus { model: Some(model), passages, ..of("verdict", "active") };
+            let shown = with_progress(shown, progress);
+            // Clients wait until no index has pending documents.
+            IndexStatus { pending: if is_judging { shown.pending } else { 0 }, ..shown }
+        });
     let Some(generations) = &state.generations else {
         return all.into_iter().chain(verdicts).collect();
     };

@@ -1,5 +1,5 @@
-//! The stored verdicts on passages, with which a search needs no scan. A tenant has them where the operator has installed
-//! a thorough detector, and else from its first search of passages on, so a tenant that only edits pays for none.
+//! The stored verdicts on passages, with which a search needs no scan. A thorough detector judges each document when
+//! it is stored. The built-in one waits for the next search of passages, so a tenant that only edits pays for none.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -115,22 +115,40 @@ impl Indexes {
         }
     }
 
-    /// Tells the owner of a tenant's first search of passages.
-    pub(super) fn ask_for_verdicts(&self, group: &Group, corpus: &Corpus) {
-        let has_some = group.view().records.changes(corpus.tenant, Verdicts::NAME, None).0 > 0;
-        if has_some || self.detector().is_none() {
+    /// Tells the owner of a search of passages, if a hit lacks its verdict or the documents have changed.
+    pub(super) fn ask_for_verdicts(&self, group: &Group, corpus: &Corpus, lacks_one: bool) {
+        let position = group.view().records.changes(corpus.tenant, Document::NAME, None).0;
+        let is_due = lacks_one || corpus.verdicts_asked_at.load(Ordering::Relaxed) != position;
+        if !is_due || self.detector().is_none_or(|detector| detector.version.is_some()) {
             return;
         }
         let (router, group) = (self.router.clone(), group.id());
         let request = OwnerRequest::Search(corpus.tenant, Box::new(Request::StoreVerdicts));
         // The next search asks again if this is lost.
         if !corpus.asks_for_verdicts.swap(true, Ordering::Relaxed) {
+            corpus.verdicts_asked_at.store(position, Ordering::Relaxed);
             let asks = std::sync::Arc::clone(&corpus.asks_for_verdicts);
             tokio::spawn(async move {
                 drop(router.request(group, request).await);
                 tokio::time::sleep(super::INTERVAL).await;
                 asks.store(false, Ordering::Relaxed);
             });
+        }
+    }
+}
+
+impl Corpus {
+    /// Whether the documents that lack verdicts get them now.
+    pub(super) fn is_judging(&self, detector: DetectorId) -> bool {
+        detector.version.is_some() || self.wants_verdicts.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the next search once all documents have their verdicts.
+    pub(super) async fn rest_if_judged(&self) {
+        // The lock keeps a search with a newer document from coming between the check and the change.
+        let state = self.state.read().await;
+        if state.verdicts.as_ref().is_some_and(|(_, progress)| progress.pending.is_empty()) {
+            self.wants_verdicts.store(false, Ordering::Relaxed);
         }
     }
 }

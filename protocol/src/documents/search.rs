@@ -242,7 +242,7 @@ pub enum Request {
     },
     /// A request of a user who is no admin. It is answered as if the documents that are hidden from it did not exist.
     ForUser(UserId, Box<Request>),
-    /// A replica has served the tenant's first search of passages, so the owner begins to store their verdicts.
+    /// A replica has served a search of passages, so the owner stores the verdicts that the documents lack.
     StoreVerdicts,
 }
 

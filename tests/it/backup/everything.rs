@@ -313,9 +313,10 @@ async fn reads(cluster: &Cluster, ids: &Ids) -> Result<BTreeMap<String, Value>> 
     }
     let search = json!({"query": "notice period", "mode": "vector"});
     reads.insert("search".to_owned(), send(cluster, "POST /v1/search", search).await?);
-    // The index of verdicts begins with the first search.
+    // The verdicts follow a search.
     let indexes = reads["/v1/indexes"]["data"].as_array().context("no indexes")?;
     ensure!(indexes.len() == 3 && indexes.iter().all(|it| it["pending"] == 0), "{indexes:?}");
+    same("judged documents", &indexes[2]["documents"], &indexes[0]["documents"])?;
     reads.values_mut().for_each(forget_the_moment);
     Ok(reads)
 }

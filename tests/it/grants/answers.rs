@@ -18,9 +18,10 @@ const VOLATILE: [&str; 3] = ["timings", "search_time_ms", "id"];
 /// The responses of a user to the requests that depend on all documents.
 async fn overview(team: &Team<'_>, token: &str) -> Result<Vec<Value>> {
     eventually("vectors and verdicts", Duration::from_secs(60), async || {
-        // The index of verdicts begins with the first search.
+        // The verdicts follow a search.
         team.send(token, "POST /v1/search", json!({"query": "deposit"})).await?.ok(200)?;
         let all = team.get(&team.key, "/v1/indexes").await?.ok(200)?;
+        same("judged", &all["data"][2]["documents"], &all["data"][0]["documents"])?;
         same("pending", [1, 2].map(|at| &all["data"][at]["pending"]), [&json!(0); 2])
     })
     .await?;
