@@ -22,6 +22,9 @@ pub enum Command {
         /// Order the hits with the reranker
         #[arg(long, env = "SKEP_RERANK")]
         rerank: bool,
+        /// How many hits at most [default: 10]
+        #[arg(long, env = "SKEP_SEARCH_LIMIT", value_name = "N")]
+        limit: Option<usize>,
         #[command(flatten)]
         within: Within,
     },
@@ -57,8 +60,8 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     let printed = match command {
-        Command::Search { query, mode, rerank, within: Within { collection } } => {
-            let search = Search { query, mode, collection, ..Search::default() };
+        Command::Search { query, mode, rerank, limit, within: Within { collection } } => {
+            let search = Search { query, mode, collection, limit, ..Search::default() };
             let hits = if rerank {
                 client.search_reranked(&search).await?
             } else {
