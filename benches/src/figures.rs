@@ -61,13 +61,13 @@ impl NodeCounters {
 }
 
 /// A counter is not on the page before its first increment.
-fn counter(page: &str, name: &str) -> u64 {
+pub(crate) fn counter(page: &str, name: &str) -> u64 {
     let line = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     line.map_or(0, value)
 }
 
 /// Sum of all counters whose names start with `prefix`.
-fn counters(page: &str, prefix: &str) -> u64 {
+pub(crate) fn counters(page: &str, prefix: &str) -> u64 {
     let rest = page.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once("} "));
     rest.map(|(_, text)| value(text)).sum()
 }

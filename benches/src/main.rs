@@ -120,6 +120,8 @@ enum Command {
     Packed(uploads::packed::Plan),
     #[command(flatten)]
     Retrieval(retrieval::Command),
+    /// CPU time and spread of the vectors and verdicts of stored documents, with real models on three nodes
+    Derived(retrieval::derived::Plan),
     /// Fit the weights by which answers choose sentences without a model
     Weights(retrieval::weights::Plan),
     /// The write-ahead log alone, compared with write + fdatasync
@@ -192,6 +194,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Import(plan) => import::run(&plan).await,
         Command::Packed(plan) => uploads::packed::run(&plan).await,
         Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,
+        Command::Derived(plan) => Box::pin(retrieval::derived::run(&plan)).await,
         Command::Weights(plan) => retrieval::weights::run(&plan),
         Command::Wal(plan) => wal::run(&plan).await,
         Command::All => all().await,

@@ -167,7 +167,7 @@ fn bundle(graph: &Path, padded_tokens: usize) -> Result<Bytes> {
     .into())
 }
 
-async fn serve(admin: &Client, name: &str, tar: Bytes) -> Result<()> {
+pub(crate) async fn serve(admin: &Client, name: &str, tar: Bytes) -> Result<()> {
     let digest: String = Sha256::digest(&tar).iter().map(|byte| format!("{byte:02x}")).collect();
     admin.create_model(name, &new_idempotency_key()).await?;
     let version =

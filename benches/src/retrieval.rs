@@ -1,12 +1,11 @@
-//! Benchmarks of documents, search and answers, all through HTTP on one node, and the parts that they share.
+//! Benchmarks of documents, search and answers, all through HTTP, and the parts that they share.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use client::documents::NewDocument;
-use client::models::Alias;
-use client::{Client, Credential, new_idempotency_key as once};
+use client::{Client, Credential};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use inference::process::{Launch, Process};
 use launch::{Probe, until};
@@ -17,6 +16,7 @@ use crate::skep::{Limits, Skep};
 use crate::table::line;
 
 mod answers;
+pub(crate) mod derived;
 mod questions;
 mod ranking;
 mod vectors;
@@ -63,20 +63,19 @@ pub(crate) async fn run(command: Command) -> Result<()> {
     skep.stop().await.and(outcome)
 }
 
-impl Data {
-    /// The abstracts and the queries.
-    fn read(&self) -> Result<[Vec<String>; 2]> {
-        let elements = |file: &str, tag: &str| {
-            let xml =
-                std::fs::read_to_string(self.cranfield.join(file)).context(file.to_owned())?;
-            let texts = xml.split(tag).skip(1).filter_map(|rest| rest.split("</").next());
-            anyhow::Ok(
-                texts.map(|text| text.split_whitespace().collect::<Vec<_>>().join(" ")).collect(),
-            )
-        };
-        Ok([elements("cran.all.1400.xml", "<text>")?, elements("cran.qry.xml", "<title>")?])
-    }
+/// The abstracts and the queries.
+fn cranfield(folder: &Path) -> Result<[Vec<String>; 2]> {
+    let elements = |file: &str, tag: &str| {
+        let xml = std::fs::read_to_string(folder.join(file)).context(file.to_owned())?;
+        let texts = xml.split(tag).skip(1).filter_map(|rest| rest.split("</").next());
+        anyhow::Ok(
+            texts.map(|text| text.split_whitespace().collect::<Vec<_>>().join(" ")).collect(),
+        )
+    };
+    Ok([elements("cran.all.1400.xml", "<text>")?, elements("cran.qry.xml", "<title>")?])
+}
 
+impl Data {
     /// The encoder without a node: a function from texts to vectors of the length 1.
     fn bare_encoder(&self) -> Result<impl FnMut(&[String]) -> Result<Vec<Vec<f32>>> + use<>> {
         let dir = tempfile::tempdir()?;
@@ -105,14 +104,13 @@ async fn store(client: &Client, texts: &[String]) -> Result<Vec<String>> {
     stream::iter(texts).map(create).buffered(32).try_collect().await
 }
 
+async fn serve(skep: &Skep, name: &str, bundle: &Path) -> Result<()> {
+    let admin = Client::new(skep.urls(), Credential::key(skep.admin_key()?))?;
+    crate::models::serve(&admin, name, std::fs::read(bundle)?.into()).await
+}
+
 async fn serve_encoder(skep: &Skep, bundle: &Path) -> Result<()> {
-    let (admin, tar) =
-        (Client::new(skep.urls(), Credential::key(skep.admin_key()?))?, std::fs::read(bundle)?);
-    let digest = protocol::Digest::of(&tar).to_string();
-    admin.create_model(DEFAULT_ENCODER, &once()).await?;
-    let version = admin.upload_model(DEFAULT_ENCODER, tar.into(), &digest, &once()).await?.version;
-    admin.set_model_alias(DEFAULT_ENCODER, Alias { version, canary: None }, &once()).await?;
-    Ok(())
+    serve(skep, DEFAULT_ENCODER, bundle).await
 }
 
 /// Waits until all documents have vectors.

@@ -10,8 +10,8 @@ use prometheus::{
 use protocol::limits::Policy;
 
 /// Buckets in seconds: from one short text to a job of ten thousand documents.
-const SECONDS: [f64; 14] =
-    [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0, 300.0];
+const SECONDS: [f64; 15] =
+    [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 30.0, 300.0];
 
 /// One set per process, as a process is a node.
 static METRICS: LazyLock<ActorMetrics> = LazyLock::new(ActorMetrics::new);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base::grant::Grant;
+use base::metrics::metrics;
 use protocol::derived::{self, Lease, Results, Task};
 use protocol::peer::OwnerRequest;
 use tracing::{debug, warn};
@@ -28,7 +29,9 @@ impl Worker {
         let worker = self.clone();
         self.spawn(key, held, async move {
             let Some(group) = worker.inner.router.group_of(lease.tenant) else { return };
+            let timer = metrics().task_seconds.start_timer();
             let Some(results) = worker.derive(lease, &task, pace).await else { return };
+            timer.observe_duration();
             if let Err(error) = &results {
                 warn!(tenant = %lease.tenant, ?task, error, "derived work failed");
                 tokio::time::sleep(FAILURE_PAUSE).await;

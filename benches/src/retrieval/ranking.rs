@@ -12,14 +12,14 @@ use tantivy::query::QueryParser;
 use tantivy::schema::{IndexRecordOption, Schema, TextFieldIndexing, TextOptions};
 use tantivy::{Index, Searcher, doc};
 
-use super::{Data, embedded, serve_encoder, store, tenant};
+use super::{Data, cranfield, embedded, serve_encoder, store, tenant};
 use crate::claims::Claims;
 use crate::skep::Skep;
 use crate::table::{line, preamble};
 
 pub(super) async fn run(skep: &Skep, data: &Data) -> Result<()> {
     preamble("ranking: nDCG@10 on Cranfield");
-    let ([texts, queries], client) = (data.read()?, tenant(skep).await?);
+    let ([texts, queries], client) = (cranfield(&data.cranfield)?, tenant(skep).await?);
     let mut relevant = vec![BTreeSet::new(); queries.len()];
     for row in std::fs::read_to_string(data.cranfield.join("cranqrel.trec.txt"))?.lines() {
         if let [query, _, document, 1..=4] =

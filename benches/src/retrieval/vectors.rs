@@ -10,7 +10,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use search::best;
 
-use super::{Data, crash, embedded, latency, resident_mib, serve_encoder, store, tenant};
+use super::{
+    Data, cranfield, crash, embedded, latency, resident_mib, serve_encoder, store, tenant,
+};
 use crate::claims::Claims;
 use crate::skep::Skep;
 use crate::table::{line, preamble};
@@ -20,7 +22,7 @@ const QUERIES: usize = 100;
 
 pub(super) async fn run(skep: &mut Skep, data: &Data, sizes: &[usize]) -> Result<()> {
     preamble("vectors: POST /v1/search while another tenant stores documents");
-    let ([abstracts, queries], mut claims) = (data.read()?, Claims::default());
+    let ([abstracts, queries], mut claims) = (cranfield(&data.cranfield)?, Claims::default());
     let (client, other, mut encode) =
         (tenant(skep).await?, tenant(skep).await?, data.bare_encoder()?);
     serve_encoder(skep, &data.encoder).await?;
