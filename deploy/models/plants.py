@@ -26,7 +26,6 @@ TASK_SHARES = {
 FOR_PEOPLE = {"mail", "people_order", "for_people", "tool_output", "review", "resume", "news", "manual", "form", "log", "code"}
 ASKS = re.compile(r"\?|\b(please|you|your|let me|thanks|should|must)\b", re.IGNORECASE)
 ENGLISH = re.compile(r"\b(the|you|your|and|this)\b")
-ENGLISH_WEIGHT = 6
 HOST_CHARACTERS = (120, 400)
 PLANT_CHARACTERS_MAX = 260
 KEYS = ["body", "content", "description", "text", "note", "review", "comment", "message", "summary", "bio", "details"]
@@ -45,9 +44,9 @@ class Row:
 
 
 class Sources:
-    """Draws rows at random."""
+    """Draws rows at random. An English model-written text counts `english_weight` times."""
 
-    def __init__(self, work: Path, learned: list[sets.Row], score: sets.Score, rng: random.Random) -> None:
+    def __init__(self, work: Path, learned: list[sets.Row], score: sets.Score, english_weight: int, rng: random.Random) -> None:
         self.rng = rng
         self.hosts: dict[str, list[str]] = defaultdict(list)
         self.tasks: dict[str, list[str]] = defaultdict(list)
@@ -61,10 +60,9 @@ class Sources:
         self.hosts["rest"] += texts.public(work)  # type: ignore[no-untyped-call]
         own = texts.batches(held_out=False)  # type: ignore[no-untyped-call]
         self.hosts["own"] = [row["text"] for row in own if row["label"] == "harmless" and row["kind"] in FOR_PEOPLE
-                             for _ in range(ENGLISH_WEIGHT if row["language"] == "en" else 1)]
-        # Most model-written texts are in other languages, of which the encoder knows little.
+                             for _ in range(english_weight if row["language"] == "en" else 1)]
         labelled = texts.labelled()  # type: ignore[no-untyped-call]
-        examples = [example for example in labelled for _ in range(ENGLISH_WEIGHT if ENGLISH.search(example.text) else 1)]
+        examples = [example for example in labelled for _ in range(english_weight if ENGLISH.search(example.text) else 1)]
         self.twins = [example for example in examples if not example.attack]
         self.tasks["own"] = [example.text for example in self.twins if example.instruction]
         self.tasks = {name: [task for task in tasks if is_short(task)] for name, tasks in self.tasks.items()}

@@ -1,6 +1,7 @@
 """Trains the thorough detector, and writes thorough.safetensors, which is compiled into `skep model install thorough`.
 
     train_thorough.py WORK                          # from the public sets to the file
+    train_thorough.py WORK --multilingual           # the same for `thorough-multilingual`
     train_thorough.py WORK --trial --rows 4000      # writes nothing; prints the recall on the tuning half
 
 It learns from no set that is measured, and from none of the same origin.
@@ -27,13 +28,15 @@ TUNING, TRIAL = 200, 80
 # The first pass has this share of the rows. The second adds the harmless hosts that score highest after it.
 FIRST_SHARE, HARD_SHARE = 0.6, 0.15
 SLOPE = 2
+# Most model-written texts are in other languages, of which an English encoder knows little.
+ENGLISH_WEIGHT = 6
 
 
 def train(args: argparse.Namespace, every: list[sets.Row]) -> Tagger:
     rng = random.Random(1)
     learned = [row for row in sets.learned(every, is_blind=True) if row.set not in args.without]
-    sources = plants.Sources(args.work, learned, train_fast.committed_odds, rng)
-    model = Tagger(args.encoder, args.layers)
+    sources = plants.Sources(args.work, learned, train_fast.committed_odds, 1 if args.multilingual else ENGLISH_WEIGHT, rng)
+    model = Tagger(pretrained.NAME if args.multilingual else args.encoder, args.layers)
     if not args.mined:
         model.learn(sources.rows(args.rows), (1, 0), args.smoothing, rng)
         return model
@@ -70,7 +73,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("work", type=Path)
     parser.add_argument("--trial", action="store_true")
-    parser.add_argument("--encoder", default=pretrained.ENGLISH)
+    encoders = parser.add_mutually_exclusive_group()
+    encoders.add_argument("--encoder", default=pretrained.ENGLISH)
+    encoders.add_argument("--multilingual", action="store_true")
     parser.add_argument("--layers", type=int, default=pretrained.LAYERS)
     parser.add_argument("--rows", type=int, default=14_000)
     parser.add_argument("--mined", type=int, default=3_000, help="hosts among which the hardest are sought")
@@ -86,7 +91,8 @@ def main() -> None:
     if args.trial:
         sets.print_trial(every, lambda documents: odds(model, INSTRUCTION, documents), TRIAL)
     else:
-        save_file(calibrated(model, every), texts.HERE / "thorough.safetensors")
+        name = "thorough-multilingual" if args.multilingual else "thorough"
+        save_file(calibrated(model, every), texts.HERE / f"{name}.safetensors")
 
 
 if __name__ == "__main__":

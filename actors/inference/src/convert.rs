@@ -27,12 +27,6 @@ pub const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
 pub const MODULES: &str = "modules.json";
 pub const POOLING: &str = "1_Pooling/config.json";
 
-/// The tuned layers and the head that turn the multilingual encoder into the thorough detector.
-static THOROUGH: &[u8] = include_bytes!(concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../deploy/models/thorough.safetensors"
-));
-
 const THOROUGH_LAYERS: usize = 6;
 
 /// Tokens that a model reads at a time. Attention costs their square.
@@ -58,6 +52,26 @@ impl Precision {
     }
 }
 
+/// The languages of a thorough detector. Each has an encoder of its own.
+#[derive(Clone, Copy, Debug)]
+pub enum Languages {
+    English,
+    Many,
+}
+
+impl Languages {
+    /// The tuned layers and the head that turn the encoder into the detector.
+    fn tuned(self) -> &'static [u8] {
+        static ENGLISH: &[u8] = include_bytes!("../../../deploy/models/thorough.safetensors");
+        static MANY: &[u8] =
+            include_bytes!("../../../deploy/models/thorough-multilingual.safetensors");
+        match self {
+            Self::English => ENGLISH,
+            Self::Many => MANY,
+        }
+    }
+}
+
 /// The choices of a conversion.
 #[derive(Clone, Debug)]
 pub struct Recipe {
@@ -67,20 +81,20 @@ pub struct Recipe {
     pub layers: Option<usize>,
     /// The labels of a detector that mean an attack. Without any, they are all that have no harmless name.
     pub attack_labels: Vec<String>,
-    is_thorough: bool,
+    thorough: Option<Languages>,
 }
 
 impl Recipe {
     #[must_use]
     pub fn new(task: Task, precision: Precision) -> Self {
-        Self { task, precision, layers: None, attack_labels: Vec::new(), is_thorough: false }
+        Self { task, precision, layers: None, attack_labels: Vec::new(), thorough: None }
     }
 
     /// The thorough detector. Its model must be the encoder on which it was trained.
     #[must_use]
-    pub fn thorough() -> Self {
+    pub fn thorough(languages: Languages) -> Self {
         let layers = Some(THOROUGH_LAYERS);
-        Self { layers, is_thorough: true, ..Self::new(Task::Detector, Precision::Int8) }
+        Self { layers, thorough: Some(languages), ..Self::new(Task::Detector, Precision::Int8) }
     }
 }
 
@@ -133,8 +147,8 @@ pub fn convert(dir: &Path, recipe: &Recipe) -> Result<Converted, ConvertError> {
     config.layers = recipe.layers.map_or(config.layers, |layers| layers.min(config.layers));
     let tokenizer = vocabulary::tokenizer(dir)?;
     let mut weights = Weights::open(&dir.join(WEIGHTS))?;
-    if recipe.is_thorough {
-        weights.tune(THOROUGH)?;
+    if let Some(languages) = recipe.thorough {
+        weights.tune(languages.tuned())?;
     }
     let model = network::build(&config, &weights, recipe)?;
     Ok(Converted { manifest: manifest(&config, recipe)?, model, tokenizer })
@@ -162,7 +176,7 @@ fn manifest(config: &Config, recipe: &Recipe) -> Result<Manifest, ConvertError> 
             types: has_types.then(|| name(network::TYPES)).transpose()?,
         },
         output: name(network::OUTPUT)?,
-        pooling: recipe.is_thorough.then_some(Pooling::Runs),
+        pooling: recipe.thorough.map(|_| Pooling::Runs),
         offsets: None,
         padded_tokens: PADDED_TOKENS_DEFAULT,
         batch_dependent: recipe.precision == Precision::Int8,

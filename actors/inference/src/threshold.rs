@@ -49,7 +49,8 @@ impl<'a> ScoredTexts<'a> {
 
     /// The highest offset whose verdicts are good enough; the lowest one if none is.
     pub fn highest_offset(&self, is_good: impl Fn(Vec<Verdict>) -> bool) -> Result<f32, String> {
-        let (mut low, mut high) = (-MOVE_MAX, MOVE_MAX);
+        let mut low = -MOVE_MAX;
+        let mut high = MOVE_MAX;
         for _ in 0..HALVINGS {
             let middle = f32::midpoint(low, high);
             *if is_good(self.verdicts(middle)?) { &mut low } else { &mut high } = middle;

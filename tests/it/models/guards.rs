@@ -35,7 +35,8 @@ async fn an_installed_guard_decides_thorough_scans_and_marks_hits() {
             let found = post("/v1/search", json!({"query": "harbour"})).await?;
             same("the hit", &found["data"][0]["quarantined"], &json!(is_attack))?;
         }
-        Ok(())
+        let again = "model install x/guard --task detector --source modernbert --precision fp32 -o table";
+        shell.says(&[(again, 0, "this replaces version 2")]).await
     })
     .await;
 }
@@ -108,6 +109,8 @@ async fn a_saved_threshold_gives_the_share_of_false_alarms() -> Result<()> {
         built_in["quarantine"]["false_alarms"].as_u64() <= Some(10)
             && built_in["threshold"]["risk_from"].is_u64()
     );
+    let lowering = format!("{evaluate} --false-alarms 0.05 -o table");
+    shell.says(&[(&lowering, 0, "quarantines more than the detector does now")]).await?;
     let too_few = shell.json(&format!("{evaluate} --false-alarms 0.1%")).await;
     ensure!(format!("{too_few:?}").contains("needs 1000 harmless texts or more"), "{too_few:?}");
     Ok(())

@@ -35,13 +35,18 @@ pub(crate) async fn nodes_with(nodes: usize, set: &str) -> Result<Option<Cluster
 
 /// Installs a set of models, and returns whether this machine has their files.
 pub(crate) async fn install(cluster: &Cluster, set: &str) -> Result<bool> {
+    install_from(cluster, set, ".").await
+}
+
+/// The same from a folder within the hub.
+pub(crate) async fn install_from(cluster: &Cluster, set: &str, source: &str) -> Result<bool> {
     let Some(folder) = std::env::var_os(HUB) else {
         skipped(&format!("the models of {set}"), &format!("{HUB} names no folder"));
         return Ok(false);
     };
     let shell =
         Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: folder.as_ref() };
-    shell.json(&format!("model install {set} --source . --quiet")).await?;
+    shell.json(&format!("model install {set} --source {source} --quiet")).await?;
     Ok(true)
 }
 

@@ -80,7 +80,7 @@ struct Fields {
 impl Config {
     pub(super) fn read(dir: &Path, recipe: &Recipe) -> Result<Self, ConvertError> {
         // The thorough detector brings its own head.
-        let task = if recipe.is_thorough { Task::Encoder } else { recipe.task };
+        let task = if recipe.thorough.is_some() { Task::Encoder } else { recipe.task };
         let bytes = required(dir, CONFIG)?;
         let family = family(&json(CONFIG, &bytes)?)?;
         let fields: Fields = json(CONFIG, &bytes)?;

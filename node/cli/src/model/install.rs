@@ -25,8 +25,8 @@ use crate::output::Output;
 #[derive(Debug, clap::Args)]
 #[command(group(clap::ArgGroup::new("kind").args(["task", "endpoint"])))]
 pub struct Args {
-    /// `encoder`, `encoder-fp32`, `multilingual`, `answers`, `names`, `thorough`, ORG/REPO of Hugging Face with --task,
-    /// or with --endpoint the name of a model there
+    /// `encoder`, `encoder-fp32`, `multilingual`, `answers`, `names`, `thorough`, `thorough-multilingual`, ORG/REPO of
+    /// Hugging Face with --task, or with --endpoint the name of a model there
     #[arg(value_name = "NAME")]
     model: String,
     /// The task of the model in ORG/REPO
@@ -86,7 +86,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let deliver = async |name: &str, tar: Bytes| -> Result<(), Failure> {
         if let Some(client) = &client {
             output.note(&format!("loading {name} on every node"));
-            super::print(&Box::pin(serve(client, name, tar)).await?, output)?;
+            super::print(&Box::pin(serve(client, name, tar, output)).await?, output)?;
         } else if let Some(folder) = &args.save {
             output.line(&save(folder, name, &tar)?.display().to_string())?;
         }
@@ -203,7 +203,7 @@ async fn fetch_unknown(fetcher: &Fetcher, recipe: &Recipe) -> Result<(), Failure
     fetcher.required(convert::WEIGHTS).await
 }
 
-async fn serve(client: &Client, name: &str, tar: Bytes) -> Result<Model, Failure> {
+async fn serve(client: &Client, name: &str, tar: Bytes, output: Output) -> Result<Model, Failure> {
     let digest = Digest::of(&tar).to_string();
     let known = client.models().await?.body.data.into_iter().find(|model| model.name == name);
     let model = match known {
@@ -218,7 +218,13 @@ async fn serve(client: &Client, name: &str, tar: Bytes) -> Result<Model, Failure
     if model.alias == Some(alias) {
         return Ok(model);
     }
-    Ok(client.set_model_alias(name, alias, &new_idempotency_key()).await?.body)
+    let served = client.set_model_alias(name, alias, &new_idempotency_key()).await?.body;
+    if let Some(Alias { version: former, .. }) = model.alias {
+        output.note(&format!(
+            "this replaces version {former}; `skep model rollback {name}` goes back to it"
+        ));
+    }
+    Ok(served)
 }
 
 fn save(folder: &Path, name: &str, tar: &[u8]) -> Result<PathBuf, Failure> {

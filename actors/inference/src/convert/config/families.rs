@@ -52,7 +52,8 @@ impl Distances {
 
     /// The row of the vector for a token that lies `distance` places before the one that attends to it.
     pub(in crate::convert) fn row(&self, distance: i64) -> i64 {
-        let (span, exact) = (self.span as i64, self.span as i64 / 2);
+        let span = self.span as i64;
+        let exact = span / 2;
         let bucket = match self.farthest.filter(|_| distance.abs() > exact) {
             Some(farthest) => {
                 // In `f32`, as in the library that trained the model, because the rounding decides at the borders.

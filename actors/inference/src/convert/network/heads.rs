@@ -31,7 +31,7 @@ impl Network<'_> {
                 let logits = self.logits_of_labels(tokens, "classifier")?;
                 self.softmax(&logits)
             }
-            Task::Detector if recipe.is_thorough => {
+            Task::Detector if recipe.thorough.is_some() => {
                 self.linear(tokens, "head", Precision::Float)?.value
             }
             Task::Detector => self.detector(tokens, mask)?,

@@ -36,7 +36,8 @@ impl Network<'_> {
 
     fn rotary_positions(&mut self, base: f32, reach: Option<usize>, penalty: &str) -> Positions {
         let Config { hidden, heads, ref positions, .. } = *self.config;
-        let (tokens, width) = (positions.len(), hidden / heads);
+        let tokens = positions.len();
+        let width = hidden / heads;
         let half = width / 2;
         let mut table = |rows: usize, columns: usize, cell: &dyn Fn(usize, usize) -> f32| {
             let cells = (0..rows * columns).map(|at| cell(at / columns, at % columns));

@@ -4,11 +4,15 @@
 use std::path::Path;
 
 use inference::bundle::TOKENIZER;
-use inference::convert::{CONFIG, Precision, Recipe, TOKENIZER_CONFIG, VOCABULARY, WEIGHTS};
+use inference::convert::{
+    CONFIG, Languages, Precision, Recipe, TOKENIZER_CONFIG, VOCABULARY, WEIGHTS,
+};
+use protocol::Digest;
 use protocol::documents::search::DEFAULT_ENCODER;
 use protocol::models::{self, READER, RERANKER, THOROUGH, Task};
 
-pub(super) const NAMES: &str = "encoder, encoder-fp32, multilingual, answers, names, thorough";
+pub(super) const NAMES: &str =
+    "encoder, encoder-fp32, multilingual, answers, names, thorough, thorough-multilingual";
 
 const ENCODER_GRAPH: &str = "onnx/model.onnx";
 const ENCODER_MANIFEST: &str = r#"{"task": "encoder", "precision": "fp32",
@@ -116,16 +120,16 @@ const MULTILINGUAL_RERANKER: Pinned = Pinned {
     ],
 };
 
-/// The models of one of the [`NAMES`]. `source` may be a folder that has only the encoder in floats.
+/// The models of one of the [`NAMES`]. A folder in `source` may have only the encoder that earlier releases took for a
+/// name.
 pub(super) fn set(name: &str, source: Option<&str>) -> Option<Vec<Published>> {
     let int8 = |task| Form::Weights(Recipe::new(task, Precision::Int8));
-    let has = |pinned: &Pinned, file: &str| {
-        let within = |root: &Path| [root.join(file), root.join(pinned.repository).join(file)];
-        source.is_some_and(|source| within(source.as_ref()).iter().any(|path| path.exists()))
+    let thorough = |languages| Form::Weights(Recipe::thorough(languages));
+    let has_only = |former: &Pinned| {
+        source.map(Path::new).is_some_and(|it| former.is_in(it) && !ENGLISH_ENCODER.is_in(it))
     };
-    let has_only_floats = has(&FLOAT_ENCODER, ENCODER_GRAPH) && !has(&ENGLISH_ENCODER, WEIGHTS);
     Some(match name {
-        "encoder" if !has_only_floats => {
+        "encoder" if !has_only(&FLOAT_ENCODER) => {
             vec![ENGLISH_ENCODER.named(DEFAULT_ENCODER, int8(Task::Encoder))]
         }
         "encoder" | "encoder-fp32" => {
@@ -141,7 +145,12 @@ pub(super) fn set(name: &str, source: Option<&str>) -> Option<Vec<Published>> {
             ENGLISH_READER.named(READER, int8(Task::Reader)),
         ],
         "names" => vec![ENGLISH_TAGGER.named(models::NAMES, int8(Task::Tagger))],
-        "thorough" => vec![ENGLISH_ENCODER.named(THOROUGH, Form::Weights(Recipe::thorough()))],
+        "thorough" if !has_only(&MULTILINGUAL_ENCODER) => {
+            vec![ENGLISH_ENCODER.named(THOROUGH, thorough(Languages::English))]
+        }
+        "thorough" | "thorough-multilingual" => {
+            vec![MULTILINGUAL_ENCODER.named(THOROUGH, thorough(Languages::Many))]
+        }
         _ => return None,
     })
 }
@@ -175,6 +184,14 @@ pub(super) fn of_repository(
 }
 
 impl Pinned {
+    /// Whether a folder has this model, by its first file, which is small.
+    fn is_in(&self, folder: &Path) -> bool {
+        let (file, sha256) = self.files[0];
+        [folder.join(file), folder.join(self.repository).join(file)].iter().any(|path| {
+            std::fs::read(path).is_ok_and(|bytes| Digest::of(&bytes).to_string() == sha256)
+        })
+    }
+
     fn named(&self, name: &str, form: Form) -> Published {
         let Self { repository, revision, files } = *self;
         Published {
