@@ -268,11 +268,13 @@ async fn register(host: Arc<NodeHost>, registration: Registration) {
                 Err(Refusal::ProtocolUnsupported { .. }) => {
                     return trust.terminate(Reason::ProtocolVersion);
                 }
-                Err(refusal) => {
+                Err(refusal @ Refusal::Exists) => {
                     info!(%refusal, "not registered");
                     save_newest_directory(&host).await;
                     return trust.terminate(Reason::Superseded);
                 }
+                // A change of the leader refuses the proposals of the former epoch.
+                Err(refusal) => info!(%refusal, "not registered yet"),
             },
             Err(error) => tracing::debug!(%error, "not registered yet"),
         }
