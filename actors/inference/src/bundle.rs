@@ -96,7 +96,9 @@ impl Offsets {
             Source::Auto => self.auto += by,
             Source::Prompt => self.prompt += by,
             Source::Document => {
-                (self.auto, self.document) = (self.auto + by.min(0.0), self.document + by)
+                // Only the part below the first threshold counts, so two moves equal their sum.
+                self.auto += (self.document + by).min(0.0) - self.document.min(0.0);
+                self.document += by;
             }
         }
         self
@@ -285,6 +287,15 @@ mod tests {
     const GOOD: &str = r#"{"task":"classifier","precision":"fp32","labels":["a","b"],
         "tokenizer":{"kind":"trigrams","vocabulary":64},"tokens_max":16,
         "inputs":{"ids":"ids"},"output":"probs"}"#;
+
+    #[test]
+    fn two_moves_of_a_threshold_equal_their_sum() {
+        let moved = |steps: &[f32]| {
+            steps.iter().fold(Offsets::default(), |it, &by| it.moved(Source::Document, by))
+        };
+        assert_eq!(moved(&[2.0, -3.0]), moved(&[-1.0]));
+        assert_eq!(moved(&[-3.0, 4.0]), moved(&[1.0]));
+    }
 
     fn check(files: &[(&str, &str)], expected: &str) {
         let dir = tempfile::tempdir().unwrap();
