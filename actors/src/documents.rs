@@ -146,6 +146,8 @@ impl DocumentStore {
             now,
             protocol: owned.map().map_or(0, |map| map.protocol_version),
         };
+        let decision = decider.decide(change).await?;
+        let scanned_pages = decision.scanned_pages();
         let Decision {
             mut checks,
             mut writes,
@@ -154,7 +156,8 @@ impl DocumentStore {
             is_unfit,
             is_revocation,
             refusal,
-        } = decider.decide(change).await?;
+        } = decision;
+        writes.extend((scanned_pages > 0).then_some(Write::Meter(Meter::OcrPages, scanned_pages)));
         checks.extend(external_checks);
         let is_free = is_deletion || is_revocation;
         let admission =

@@ -11,12 +11,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use base::shares::{Busy, Permit, Pool, share_of_cores};
-use blobs::{BlobError, Blobs};
+use blobs::{BlobError, Blobs, TenantBlobs};
+use bytes::Bytes;
 use encryption::Keyring;
 use protocol::documents::Document;
+use protocol::jobs::Blob;
 use protocol::records::Collection as _;
 use protocol::{GroupId, TenantId};
-use raft::{Group, NodeHost};
+use raft::{Group, NodeHost, boxed};
 use search::text::Store;
 use tokio::sync::OnceCell;
 use tokio::task::{JoinError, spawn_blocking};
@@ -44,6 +46,7 @@ mod verdicts;
 
 use backlog::Backlogs;
 use corpus::{Corpus, TAGS_SUFFIX};
+pub use derive::offer;
 pub use encoders::Encoders;
 pub use histories::row_text;
 pub use queries::SearchResponse;
@@ -274,6 +277,16 @@ pub fn unless_lost<T>(read: Result<T, BlobError>) -> Result<Option<T>, BlobError
         Err(BlobError::Lost(_)) => Ok(None),
         read => read.map(Some),
     }
+}
+
+/// The stored form of the blocks of a text. Lost ones count as inferred, because the text is whole without them.
+#[boxed]
+pub async fn stored_blocks(
+    blobs: &TenantBlobs,
+    blocks: Option<Blob>,
+) -> Result<Option<Bytes>, BlobError> {
+    let Some(blocks) = blocks else { return Ok(None) };
+    unless_lost(blobs.get(blocks).await)
 }
 
 /// The tenants with documents whose records have changed. In a sweep, all with documents.

@@ -275,7 +275,15 @@ impl State {
         let most = if self.workers.is_alive(worker) { (slots as usize).min(TAKEN_MAX) } else { 0 };
         let pace = self.workers.last_report(worker.node, |load| load.document_us);
         let pace = pace.map_or(Duration::MAX, Duration::from_micros);
+        self.queue.offers.skips_ocr = !self.workers.has_ocr(worker);
         let (mut keys, backlog) = self.next(most, pace);
+        if keys.is_empty() && self.queue.offers.skips_ocr && self.queue.offers.has_ocr() {
+            // The pages stay in the backlog for other workers, so this one would ask again at once.
+            return self.later(tokio::time::sleep(INTERVAL).map(|()| {
+                asker.answer(Vec::new());
+                None
+            }));
+        }
         self.workers.backlog().set(self.owned.group.id(), backlog);
         let asker = WaitingWorker { backlog, derived: self.queue.offers.lease(worker), ..asker };
         keys.retain(|key| key.1 != derived::JOB);

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::idle;
-use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
+use crate::jobs::workers::{KIND_DISK_FULL, KIND_HAS_OCR, KIND_LOAD};
 use crate::jobs::{WorkerLoad, WorkerState, Workers};
 use crate::remote::{Envelope, PeerState, PeerTransport};
 use crate::slots::Slots;
@@ -31,6 +31,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between two reports while nothing changes, in a small cluster.
 const REPEAT: Duration = Duration::from_millis(400);
+/// Interval at which a node with Tesseract says so, for a peer that has missed it.
+const OCR_REPEAT: Duration = Duration::from_secs(3);
 /// Time that a stopping node has to finish its tasks.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest wait for a peer to confirm that this node stops.
@@ -150,6 +152,7 @@ impl StatusReporter {
         let mut seldom = raft::ticks::ticks(IDLE_INTERVAL);
         let mut sent = (WorkerLoad::default(), Vec::new(), Instant::now());
         let mut quiet = false;
+        let mut ocr_sent = Instant::now();
         loop {
             tokio::select! {
                 _ = seldom.tick(), if quiet => {}
@@ -167,10 +170,16 @@ impl StatusReporter {
                 continue;
             }
             let Some(envelope) = self.envelope(&load) else { continue };
-            let full = || Envelope::new(KIND_DISK_FULL, self.inner.me.node.0, Bytes::new());
-            let full = self.inner.host.space().is_full().then(full);
+            let flag = |kind| Envelope::new(kind, self.inner.me.node.0, Bytes::new());
+            let full = self.inner.host.space().is_full().then(|| flag(KIND_DISK_FULL));
+            let is_due = peers != sent.1 || ocr_sent.elapsed() >= idle::stretched(OCR_REPEAT);
+            let ocr =
+                (is_due && self.inner.workers.has_ocr(self.inner.me)).then(|| flag(KIND_HAS_OCR));
+            if is_due {
+                ocr_sent = Instant::now();
+            }
             for &peer in &peers {
-                for envelope in std::iter::once(&envelope).chain(&full) {
+                for envelope in ocr.iter().chain([&envelope]).chain(&full) {
                     if let Err(error) = transport.send_unacked(peer, envelope.clone()) {
                         // The next report replaces this one.
                         debug!(peer, %error, "load not sent to peer");

@@ -16,6 +16,7 @@ use std::time::Duration;
 use blobs::Blobs;
 use fetch::extract::Extractor;
 use fetch::outbound::Outbound;
+use formats::ocr::Tesseract;
 use futures::future::join_all;
 use protocol::audit::{Head, Signature, Start};
 use protocol::jobs::NodeInstance;
@@ -79,6 +80,8 @@ pub struct SystemDeps {
     /// Directory of the search indexes.
     pub index_dir: PathBuf,
     pub signer: Signer,
+    /// The program for OCR, if this node has it.
+    pub tesseract: Option<Tesseract>,
     pub workloads: Workloads,
     pub outbox: Outbox,
     pub erasure: erasure::Settings,
@@ -280,6 +283,7 @@ impl SystemDeps {
             slots: self.slots.clone(),
             models: self.models.clone(),
             extractor,
+            tesseract: self.tesseract.clone(),
             workloads: self.workloads.clone(),
             blobs: self.blobs.clone(),
             cache: self.cache.clone(),

@@ -9,6 +9,7 @@ use base::metrics::metrics;
 use base::pepper::Pepper;
 use blobs::Blobs;
 use fetch::extract::Extractor;
+use formats::ocr::Tesseract;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
 use protocol::jobs::{
@@ -80,6 +81,7 @@ pub(crate) struct WorkerDeps {
     pub(crate) slots: Slots,
     pub(crate) models: Models,
     pub(crate) extractor: Extractor,
+    pub(crate) tesseract: Option<Tesseract>,
     pub(crate) workloads: Workloads,
     pub(crate) blobs: Blobs,
     pub(crate) cache: ResultCache,
@@ -96,6 +98,7 @@ struct Inner {
     blobs: Blobs,
     cache: ResultCache,
     extractor: Extractor,
+    tesseract: Option<Tesseract>,
     workloads: Workloads,
     router: Router,
     workers: Workers,
@@ -125,8 +128,19 @@ impl Worker {
     /// Creates the worker and starts to fetch tasks.
     #[must_use]
     pub(crate) fn start(deps: WorkerDeps) -> Self {
-        let WorkerDeps { me, slots, models, extractor, workloads, blobs, cache, router, workers } =
-            deps;
+        let WorkerDeps {
+            me,
+            slots,
+            models,
+            extractor,
+            tesseract,
+            workloads,
+            blobs,
+            cache,
+            router,
+            workers,
+        } = deps;
+        tesseract.iter().for_each(|_| workers.record_ocr(me));
         let turns = Semaphore::new(TURNS_PER_SLOT * slots.settings().slots.max(1));
         let encoders = Encoders {
             models: models.clone(),
@@ -142,6 +156,7 @@ impl Worker {
             blobs,
             cache,
             extractor,
+            tesseract,
             workloads,
             router,
             workers,

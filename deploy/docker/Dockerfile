@@ -7,7 +7,7 @@ RUN cargo build --locked --profile dist -p skep
 FROM debian:bookworm-slim
 # curl is for the health check and for compose/form.sh, ca-certificates for backups to S3. The binary needs only libc.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates curl \
+    && apt-get install -y --no-install-recommends ca-certificates curl tesseract-ocr \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin skep \
     && install -d -o skep -g skep -m 0700 /data /admin /tokens

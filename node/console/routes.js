@@ -7,6 +7,8 @@ export const ROUTES = {
   storedDocument: 'GET /v1/documents/{id}',
   deleteDocument: 'DELETE /v1/documents/{id}',
   documentVersions: 'GET /v1/documents/{id}/versions',
+  documentBlocks: 'GET /v1/documents/{id}/blocks',
+  documentPage: 'GET /v1/documents/{id}/pages/{page}',
   documentDiff: 'GET /v1/documents/{id}/diff',
   putDocumentText: 'PUT /v1/documents/{id}/text',
   exportDocument: 'GET /v1/documents/{id}/export',

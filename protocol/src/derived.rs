@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::documents::search::Encoder;
+use crate::jobs::Blob;
 use crate::models::ModelId;
 use crate::{JobId, TenantId};
 
@@ -19,6 +20,11 @@ pub enum Work {
     Verdicts(Option<(ModelId, u32)>),
     /// Whether a title is an attack. Titles are often orders, so only an outright attack counts.
     Titles,
+    /// The words of one scanned page. Its task has no texts, and only a node with Tesseract gets it.
+    Ocr {
+        file: Blob,
+        page: u32,
+    },
 }
 
 /// Texts that take one inference slot for a fraction of a second.
@@ -32,6 +38,11 @@ pub struct Task {
 }
 
 impl Task {
+    #[must_use]
+    pub fn is_ocr(&self) -> bool {
+        matches!(self.work, Work::Ocr { .. })
+    }
+
     /// Its cost in the fair shares: a document for each millisecond, so that a full task is like a full one of a scan.
     #[must_use]
     pub fn documents(&self) -> u32 {
@@ -55,4 +66,5 @@ pub struct Lease {
 }
 
 /// A result for each text: a vector, which is empty if the encoder refuses the text, or 1 for an attack and else 0.
+/// The only result of OCR is the bytes of JSON.
 pub type Results = Result<Vec<Vec<i8>>, String>;

@@ -15,6 +15,7 @@ mod copies;
 mod event;
 mod lineage;
 mod policy;
+mod reading;
 pub mod search;
 
 pub use crate::outbox::{DocumentEvent, EVENT_TYPES, Happening};
@@ -27,6 +28,7 @@ pub use copies::{KeptResult, Receipt, SourceUpload, UPLOAD_KEPT_MS};
 pub use event::Tombstone;
 pub use lineage::{Lineage, Stage, Trail};
 pub use policy::Policy;
+pub use reading::{Layout, PendingScan, Reading, Scan, Source};
 
 pub const TEXT_CHARS_MAX: usize = 5_000_000;
 /// Versions that are kept of a document. One log entry must be able to delete them all.
@@ -56,19 +58,24 @@ pub struct Document {
     /// The client's name for the document; see [`ExternalId`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<String>,
-    /// The DOCX files from which versions were read, oldest first.
+    /// The files from which versions were read, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<KeptFile>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<Box<Reading>>,
     #[serde(default, skip_serializing_if = "Access::is_default")]
     pub access: Access,
 }
 
-/// A DOCX file as it was uploaded.
+/// A file as it was uploaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct File {
     pub name: Option<String>,
     pub blob: Blob,
     pub sha256: String,
+    /// It is no DOCX, so an export takes no formatting from it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_other_format: bool,
 }
 
 /// A file, and the version that was read from it.
@@ -103,6 +110,24 @@ impl Document {
         Some(ExternalId::record(self.collection.as_ref(), self.external_id.as_ref()?))
     }
 
+    /// The blocks of the text, unless they are inferred.
+    #[must_use]
+    pub fn blocks(&self) -> Option<Blob> {
+        self.reading.as_ref().map(|reading| reading.blocks)
+    }
+
+    /// Whether pages of its file wait for OCR.
+    #[must_use]
+    pub fn is_pending(&self) -> bool {
+        self.reading.as_ref().is_some_and(|reading| reading.is_pending)
+    }
+
+    /// The parts of its file that were left out, each with the reason.
+    #[must_use]
+    pub fn unread(&self) -> &[(String, String)] {
+        self.reading.as_ref().map_or(&[], |reading| &reading.source.unread)
+    }
+
     /// The records of the document apart from its versions.
     pub fn current_records(&self) -> impl Iterator<Item = RecordId> {
         let vectors = [0, 1].map(|generation| search::Vectors::record(self.id, generation));
@@ -110,6 +135,7 @@ impl Document {
             .into_iter()
             .chain(vectors)
             .chain(self.external_record())
+            .chain(self.is_pending().then(|| PendingScan::record(self.id)))
     }
 
     /// All records that are deleted with the document.
@@ -133,10 +159,23 @@ impl Document {
         self.event(Happening::Deleted, protocol).into_iter().chain(tombstone)
     }
 
-    /// The file that has the formatting of a version: the newest one up to it, or else the first one.
+    /// The file that a version comes from: the newest one up to it, or else the first one.
     #[must_use]
     pub fn file_of(&self, version: u64) -> Option<&KeptFile> {
         self.files.iter().rfind(|kept| kept.version <= version).or_else(|| self.files.first())
+    }
+
+    /// The newest kept file with this hash.
+    #[must_use]
+    pub fn file_with(&self, sha256: &str) -> Option<&KeptFile> {
+        self.files.iter().rfind(|kept| kept.file.sha256 == sha256)
+    }
+
+    /// Like [`Self::file_of`] among the DOCX files, which have the formatting of a version.
+    #[must_use]
+    pub fn docx_of(&self, version: u64) -> Option<&KeptFile> {
+        let all = || self.files.iter().filter(|kept| !kept.file.is_other_format);
+        all().rfind(|kept| kept.version <= version).or_else(|| all().next())
     }
 }
 
@@ -155,7 +194,12 @@ impl Collection for Document {
 
     fn blobs(&self) -> Vec<Blob> {
         let files = self.files.iter().map(|kept| kept.file.blob);
-        self.metadata.into_iter().chain([self.text.blob]).chain(files).collect()
+        self.metadata
+            .into_iter()
+            .chain([self.text.blob])
+            .chain(files)
+            .chain(self.blocks())
+            .collect()
     }
 }
 
@@ -201,6 +245,9 @@ pub struct Version {
     pub undo: Option<Blob>,
     /// See [`WHOLE_TEXT_EVERY`].
     pub text: Option<Blob>,
+    /// The blocks of the version before, unless they were inferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_blocks: Option<Blob>,
     #[serde(default, skip_serializing_if = "Remark::is_empty")]
     pub remark: Remark,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -246,7 +293,7 @@ impl Collection for Version {
     }
 
     fn blobs(&self) -> Vec<Blob> {
-        self.undo.into_iter().chain(self.text).collect()
+        self.undo.into_iter().chain(self.text).chain(self.earlier_blocks).collect()
     }
 }
 

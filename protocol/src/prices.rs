@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::versions::ProtocolRange;
+
 /// Millionths of a US dollar in a cent.
 pub const CENT_MICROS: u64 = 10_000;
 
@@ -19,11 +21,12 @@ pub enum Meter {
     Pages,
     Analyses,
     StoredMibDays,
+    OcrPages,
 }
 
 impl Meter {
     /// Every meter, in the order of the lines of an invoice.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Requests,
         Self::Documents,
         Self::Searches,
@@ -32,6 +35,7 @@ impl Meter {
         Self::Pages,
         Self::Analyses,
         Self::StoredMibDays,
+        Self::OcrPages,
     ];
 
     /// The name in the API.
@@ -46,7 +50,14 @@ impl Meter {
             Self::Pages => "pages",
             Self::Analyses => "analyses",
             Self::StoredMibDays => "stored_mib_days",
+            Self::OcrPages => "ocr_pages",
         }
+    }
+
+    /// The first protocol version that has it.
+    #[must_use]
+    pub fn protocol(self) -> u16 {
+        if self == Self::OcrPages { ProtocolRange::BLOCKS } else { ProtocolRange::BILLING }
     }
 }
 

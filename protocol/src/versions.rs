@@ -97,6 +97,8 @@ impl ProtocolRange {
     pub const AUDITED_ACCESS: u16 = 17;
     /// First version in which workers do derived work, and with encoders at an endpoint and detectors that score tokens.
     pub const DERIVED_WORK: u16 = 17;
+    /// First version in which documents have blocks, keep files of all formats, and are read by OCR.
+    pub const BLOCKS: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

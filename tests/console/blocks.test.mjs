@@ -1,16 +1,24 @@
-// The structure that the console finds in a text. These tests need neither a cluster nor a browser.
+// The structure that the console lays over a text. These tests need neither a cluster nor a browser.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 
 // Node 20 takes a `.js` file outside of a package for CommonJS.
 const source = await readFile(new URL('../../node/console/documents/blocks.js', import.meta.url), 'base64');
-const { blocksOf, merge, partsOf, readable, unitAt } = await import(`data:text/javascript;base64,${source}`);
+const { blockFinder, blocksOf, merge, partsOf, readable, unitAt } = await import(`data:text/javascript;base64,${source}`);
 
-const kinds = (lines, isMarkdown = false) => {
-  const text = lines.join('\n');
-  return blocksOf(text, partsOf(text)[0], isMarkdown).map(({ kind, level }) => (level ? `${kind} ${level}` : kind));
-};
+/** Blocks as the API has them. Each is its kind, its text, and the length of its label. */
+const stored = (text, blocks) =>
+  blocks.map(([kind, own, label]) => {
+    const start = text.indexOf(own);
+    return { kind, start, end: start + own.length, body_start: label && start + label };
+  });
+/** The kind and the words of each block of a merged text. */
+function shown(old, changes, before, after = [], isMarkdown = false) {
+  const { text, marks } = merge(old, changes);
+  const blocks = blocksOf({ text, isMarkdown, blockOf: blockFinder(marks, before, after) }, partsOf(text)[0]);
+  return blocks.map(({ kind, body, end, cells }) => `${kind}: ${cells?.map((cell) => text.slice(cell.start, cell.end)) ?? text.slice(body, end)}`);
+}
 /** The redline of words that occur once, as `[-old-]{+new+}`. */
 function redline(old, pairs) {
   const changes = pairs.map(([word, replacement]) => {
@@ -21,27 +29,20 @@ function redline(old, pairs) {
   return marks.map(({ tag, start, end }) => (tag === 'del' ? `[-${text.slice(start, end)}-]` : `{+${text.slice(start, end)}+}`)).join('');
 }
 
-test('a contract has a title, numbered headings, clauses and a table', () => {
-  const lines = ['Lease', '1. Fees', '1.1 Invoices are due.', '(a) Late sums bear interest.', 'Item\tSum', 'Rent\t20'];
-  assert.deepEqual(kinds(lines), ['heading 1', 'heading 2', 'item 1', 'item 2', 'row', 'row']);
+test('kept lines have the blocks of the old version, and inserted ones those of the new', () => {
+  const old = 'Lease\n1. Rent is due\nmonthly.\nItem\tSum';
+  const next = 'Lease\nFees\n12. Rent is due\nmonthly.\nItem\tSum';
+  const changes = [{ range: { start: 6, end: 6 }, replacement: 'Fees\n' }, { range: { start: 6, end: 7 }, replacement: '12' }];
+  const before = stored(old, [['heading', 'Lease'], ['item', '1. Rent is due\nmonthly.', 3], ['row', 'Item\tSum']]);
+  const after = stored(next, [['heading', 'Lease'], ['quote', 'Fees']]);
+  assert.deepEqual(shown(old, changes, before, after), ['heading: Lease', 'quote: Fees', 'item: Rent is due\nmonthly.', 'row: Item,Sum']);
+  assert.equal(shown(old, changes, before)[1], 'text: Fees');
 });
 
-test('a sentence that ends in the mark of a note or in a quote is no heading', () => {
-  const firsts = ['It is between Acme and Beta.[1]', 'It is due.[1][2]', 'It is due.²', 'Acme is the “Buyer.”', 'Lease[1]', 'Lease (draft)'];
-  assert.deepEqual(firsts.map((first) => kinds([first, 'Rent is due.'])[0]), ['text', 'text', 'text', 'text', 'heading 1', 'heading 1']);
-});
-
-test('the short items of a list are no headings', () => {
-  assert.deepEqual(kinds(['Bring:', '1. Water', '2. Sun cream', 'That is all.']), ['text', 'item', 'item', 'text']);
-});
-
-test('a line that was wrapped inside a sentence continues its paragraph', () => {
-  const lines = ['The tenant returns all keys to the caretaker on the', 'last day.', 'The caretaker signs for them.'];
-  assert.deepEqual(kinds(lines), ['text', 'text']);
-});
-
-test('Markdown inside a fence stays code', () => {
-  assert.deepEqual(kinds(['## Use', '```sh', '# note', '- x', '```', '> Said'], true), ['heading 2', 'caption', 'code', 'syntax', 'quote']);
+test('the lines of Markdown between its blocks are syntax', () => {
+  const text = '## Use\n```sh\n# note\n\n- x\n```\n\n---';
+  const blocks = stored(text, [['heading', '## Use', 3], ['code', '# note\n\n- x']]);
+  assert.deepEqual(shown(text, [], blocks, [], true), ['heading: Use', 'caption: sh', 'code: # note\n\n- x', 'syntax: ```', 'blank: ', 'rule: ---']);
 });
 
 test('the parts of a long text cover it, and cut no character', () => {
@@ -50,11 +51,6 @@ test('the parts of a long text cover it, and cut no character', () => {
     assert.ok(pieces.length > 1 && pieces.every((piece) => piece.isWellFormed()));
     assert.equal(pieces.join(''), text);
   }
-});
-
-test('a block of code continues in the next part', () => {
-  const text = `\`\`\`\n${'x\n'.repeat(2_000)}\`\`\`\n${'y\n'.repeat(2_000)}`;
-  assert.deepEqual(partsOf(text).map(({ isInCode }) => isInCode), [false, true, false]);
 });
 
 test('changes of neighbouring words are one change', () => {

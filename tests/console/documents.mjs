@@ -118,6 +118,25 @@ test('a citation opens its sentence in the cited version, which can be restored'
   });
 });
 
+test('a citation of a PDF opens its page, with a frame around its paragraph', async () => {
+  const buffer = await readFile(new URL('../../node/docs/guides/archive/lease.pdf', import.meta.url));
+  await on('documents', async (tab) => {
+    await press(tab, 'Upload');
+    await tab.getByLabel(/^Files/u).setInputFiles({ name: 'birch.pdf', mimeType: 'application/pdf', buffer });
+    await tab.getByLabel(/^Collection \(/u).fill('pages');
+    await press(tab.getByRole('dialog'), 'Upload');
+    await tab.getByText('1 document stored').waitFor();
+  });
+  await on('search/answer/When is the boiler serviced%3F/pages', async (tab) => {
+    await tab.getByText('page 3, 3. Heating').waitFor();
+    await tab.getByRole('link', { name: 'Citation 1' }).click();
+    await tab.getByRole('img', { name: /^Page 3 of the original/u }).waitFor();
+    assert.equal(Math.round(100 * (await tab.locator('.original rect').getAttribute('y'))), 13);
+    await tab.getByText('Formatted').click();
+    assert.deepEqual(await textsOf(tab, 'tr:last-child td'), ['Refund', '', '120.00']);
+  });
+});
+
 test('markup and links of a Markdown document stay text', async () => {
   const text = `# ${NASTY}\n\n- **${NASTY}** [here](javascript:alert)\n\n| a | b |\n|---|---|\n| ${NASTY} | c |\n\n\`\`\`\n${NASTY}\n\`\`\`\n\nשלום`;
   const { id } = await store(NASTY, text);

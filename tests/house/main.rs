@@ -14,7 +14,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 41] = [
+const CRATES: [&str; 42] = [
     "protocol",
     "protocol/api",
     "protocol/boxed",
@@ -29,6 +29,7 @@ const CRATES: [&str; 41] = [
     "actors/formats",
     "actors/inference",
     "actors/search",
+    "actors/structure",
     "node",
     "node/config",
     "node/launch",

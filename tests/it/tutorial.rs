@@ -35,6 +35,16 @@ async fn the_commands_of_the_guide_to_guardrails_print_what_it_shows() -> Result
     check_with_tools("node/docs/guides/guardrail.md").await
 }
 
+#[tier::programs]
+async fn the_commands_of_the_guide_to_archives_print_what_it_shows() -> Result<()> {
+    let page = "node/docs/guides/archive.md";
+    if let Err(error) = Command::new("tesseract").arg("--version").output() {
+        skipped(page, &format!("tesseract: {error}"));
+        return Ok(());
+    }
+    check_with_tools(page).await
+}
+
 async fn check_with_tools(page: &str) -> Result<()> {
     for tool in ["curl", "jq"] {
         if let Err(error) = Command::new(tool).arg("--version").output() {
@@ -137,6 +147,7 @@ impl Reader {
         }
         let mut bash = tokio::process::Command::from(self.command(Path::new("bash")));
         bash.env("SKEP_NODE", format!("http://127.0.0.1:{}", self.http_port));
+        bash.env("MANUAL", root().join("node/docs"));
         // The reader has a terminal, where tables are the default.
         bash.env("SKEP_OUTPUT", "table");
         bash.arg("-ec").arg(script).kill_on_drop(true);

@@ -150,6 +150,7 @@ impl Route<'_> {
             segments.push(match known {
                 _ if !segment.starts_with('{') => segment,
                 _ if segment == "{doc_id}" => "d0",
+                _ if segment == "{page}" => "1",
                 Some(id) => id,
                 None => "999999",
             });

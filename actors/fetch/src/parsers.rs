@@ -9,6 +9,7 @@ use api::files::Unread;
 use base::grant::Grant;
 use base::shares::{Busy, Pool, share_of_cores};
 use bytes::Bytes;
+use formats::ocr::{Recognition, Tesseract};
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options, ReadError};
 use raft::boxed;
@@ -91,6 +92,17 @@ pub fn read(
     receiver
 }
 
+/// Reads a scanned page. It takes no turn of the tenant, because the slots of the worker bound these calls.
+#[boxed]
+pub async fn recognize(
+    grant: Grant,
+    tesseract: Tesseract,
+    file: Bytes,
+    page: u32,
+) -> Result<Recognition, ReadError> {
+    in_process(grant, move |parser| parser.read_page(&tesseract, &file, page)).await
+}
+
 /// Unread parts as the API shows them.
 #[must_use]
 pub fn unread(parts: Vec<formats::Unread>) -> Vec<Unread> {
@@ -105,6 +117,18 @@ async fn with_parser<T: Send + 'static>(
         Busy::Share { share, .. } => ReadError::ShareUsed(share),
         Busy::Pool { .. } => ReadError::Unavailable("all are busy".to_owned()),
     })?;
+    let with_turn = move |parser: &mut Parser| {
+        // The thread holds the turn, because it goes on when the caller has gone.
+        let _turn = turn;
+        work(parser)
+    };
+    in_process(grant, with_turn).await
+}
+
+async fn in_process<T: Send + 'static>(
+    grant: Grant,
+    work: impl FnOnce(&mut Parser) -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
     let done = tokio::task::spawn_blocking(move || {
         let mut parser = idle().pop().unwrap_or_default();
         let began = std::time::Instant::now();
@@ -112,8 +136,6 @@ async fn with_parser<T: Send + 'static>(
         // The reader is another process, so the time for which the tenant has held it stands for its CPU time.
         base::tallies::spend_cpu(grant.tenant(), began.elapsed());
         idle().push(parser);
-        // The thread holds the turn, because it goes on when the caller has gone.
-        drop(turn);
         outcome
     });
     done.await.map_err(|error| ReadError::Unavailable(error.to_string()))?

@@ -4,6 +4,7 @@ use std::io::{Read, Seek, SeekFrom};
 
 use url::Url;
 use zip::ZipArchive;
+use zip::result::ZipError;
 
 use crate::error::ReadError;
 use crate::text;
@@ -56,11 +57,27 @@ impl<R: Read + Seek> Archive<R> {
         index.is_some_and(|index| self.zip.by_index_raw(index).is_ok_and(|entry| entry.size() == 0))
     }
 
+    /// The names as the archive has them, in the order of [`Self::names`].
+    pub(crate) fn raw_names(&mut self) -> Vec<Vec<u8>> {
+        let name = |at| {
+            self.zip.by_index_raw(at).map(|entry| entry.name_raw().to_vec()).unwrap_or_default()
+        };
+        (0..self.names.len()).map(name).collect()
+    }
+
     pub(crate) fn bytes(&mut self, name: &str) -> Result<Vec<u8>, ReadError> {
+        let missing =
+            || ReadError::damaged(self.format, format!("{name}: {}", ZipError::FileNotFound));
+        self.bytes_at(self.zip.index_for_name(name).ok_or_else(missing)?)
+    }
+
+    /// The content of the entry at a position of [`Self::names`].
+    pub(crate) fn bytes_at(&mut self, at: usize) -> Result<Vec<u8>, ReadError> {
+        let name = &self.names[at];
         let damaged = |cause: &dyn std::fmt::Display| {
             ReadError::damaged(self.format, format!("{name}: {cause}"))
         };
-        let entry = self.zip.by_name(name).map_err(|error| damaged(&error))?;
+        let entry = self.zip.by_index(at).map_err(|error| damaged(&error))?;
         let size = entry.size();
         let mut bytes = Vec::with_capacity(size as usize + 1);
         if entry.take(size + 1).read_to_end(&mut bytes).map_err(|error| damaged(&error))? as u64

@@ -3,8 +3,10 @@
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
+use structure::Block;
 
 use crate::error::shortened;
+use crate::lines::Lines;
 
 /// Most entries in the `unread` of one document. The last one then counts the others.
 pub const UNREAD_MAX: usize = 20;
@@ -74,15 +76,32 @@ impl Place {
 /// The parts of a file or a row, in the order in which they were added.
 #[derive(Debug, Default)]
 pub(crate) struct Content {
-    visible: Vec<(Place, String)>,
-    hidden: Vec<(Place, String)>,
+    visible: Vec<Part>,
+    hidden: Vec<Part>,
     unread: Vec<Unread>,
+    /// The pages that OCR has yet to read.
+    pub(crate) scanned_pages: Vec<u32>,
+}
+
+#[derive(Debug)]
+struct Part {
+    place: Place,
+    lines: Lines,
+    /// Whether its text begins with its own joint, in place of a line break.
+    is_attached: bool,
+}
+
+impl Part {
+    fn new(place: impl Into<Place>, lines: impl Into<Lines>) -> Self {
+        Self { place: place.into(), lines: lines.into(), is_attached: false }
+    }
 }
 
 /// The parts that were taken, as one text with a line break between them.
 #[derive(Debug, Default)]
 pub(crate) struct Joined {
     pub(crate) text: String,
+    pub(crate) blocks: Vec<Block>,
     pub(crate) origins: Vec<Origin>,
     pub(crate) unread: Vec<Unread>,
 }
@@ -90,17 +109,22 @@ pub(crate) struct Joined {
 impl Content {
     /// Content with one visible part.
     pub(crate) fn of(place: impl Into<Place>, text: String) -> Self {
-        Self { visible: vec![(place.into(), text)], ..Self::default() }
+        Self { visible: vec![Part::new(place, text)], ..Self::default() }
     }
 
     /// Adds text that a person sees in the usual program for the file.
-    pub(crate) fn show(&mut self, place: impl Into<Place>, text: String) {
-        self.visible.push((place.into(), text));
+    pub(crate) fn show(&mut self, place: impl Into<Place>, text: impl Into<Lines>) {
+        self.visible.push(Part::new(place, text));
+    }
+
+    /// Like [`Self::show`], for text that may go on in the middle of a line.
+    pub(crate) fn attach(&mut self, place: impl Into<Place>, lines: Lines) {
+        self.visible.push(Part { is_attached: true, ..Part::new(place, lines) });
     }
 
     /// Adds text that only a scan reads, such as comments, properties and deleted words.
-    pub(crate) fn hide(&mut self, place: impl Into<Place>, text: String) {
-        self.hidden.push((place.into(), text));
+    pub(crate) fn hide(&mut self, place: impl Into<Place>, text: impl Into<Lines>) {
+        self.hidden.push(Part::new(place, text));
     }
 
     /// Reports a part whose text cannot be read.
@@ -117,7 +141,7 @@ impl Content {
     /// Whether [`Self::join`] would give any text.
     pub(crate) fn has_text(&self, with_hidden: bool) -> bool {
         let hidden = self.hidden.iter().filter(|_| with_hidden);
-        self.visible.iter().chain(hidden).any(|(_, text)| !text.trim().is_empty())
+        self.visible.iter().chain(hidden).any(|part| !part.lines.trim().is_empty())
     }
 
     pub(crate) fn has_unread(&self) -> bool {
@@ -131,7 +155,7 @@ impl Content {
     /// Makes all its text hidden.
     pub(crate) fn into_hidden(mut self) -> Self {
         self.visible.append(&mut self.hidden);
-        Self { visible: Vec::new(), hidden: self.visible, unread: self.unread }
+        Self { hidden: self.visible, unread: self.unread, ..Self::default() }
     }
 
     pub(crate) fn join(self, with_hidden: bool) -> Joined {
@@ -139,14 +163,19 @@ impl Content {
         let hidden = self.hidden.into_iter().filter(|_| with_hidden);
         let mut counted = 0;
         let mut start = 0;
-        for (place, text) in self.visible.into_iter().chain(hidden) {
+        for Part { place, lines, is_attached } in self.visible.into_iter().chain(hidden) {
+            let (text, blocks) = lines.into_parts();
             if text.trim().is_empty() {
                 continue;
             }
             if joined.text.is_empty() {
                 joined.text = text;
+                joined.blocks = blocks;
             } else {
-                joined.text.push('\n');
+                joined.text.extend((!is_attached).then_some('\n'));
+                joined
+                    .blocks
+                    .extend(blocks.into_iter().map(|block| block.shifted(joined.text.len())));
                 start += joined.text[counted..].chars().count();
                 counted = joined.text.len();
                 joined.text.push_str(&text);
@@ -182,4 +211,14 @@ pub fn bounded(all: Vec<Unread>) -> Vec<Unread> {
         };
     }
     kept
+}
+
+/// A name such as `page 2` or `pages 1-3, 7`.
+pub(crate) fn page_names(pages: &[u32]) -> String {
+    let range = |run: &[u32]| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run.iter().map(u32::to_string).collect(),
+    };
+    let ranges: Vec<_> = pages.chunk_by(|page, next| page + 1 == *next).map(range).collect();
+    format!("{} {}", if pages.len() == 1 { "page" } else { "pages" }, ranges.join(", "))
 }

@@ -16,6 +16,7 @@ use self::styles::Styles;
 use self::trace::{Kind, Trace};
 use crate::archive::Archive;
 use crate::error::ReadError;
+use crate::lines::Lines;
 use crate::ooxml::{self, Link, Objects};
 use crate::package::{Package, Review};
 use crate::sink::Sink;
@@ -123,7 +124,8 @@ impl<R: Read + Seek> Reader<'_, R> {
         let Some(entry) = self.entries(kind).into_iter().next() else { return };
         let Some(tree) = self.package.open(&entry) else { return };
         let cited = notes(&mut self.body).cited(tree.top());
-        let read = |body: &mut Body| cited.into_iter().map(|note| body.note(note)).collect();
+        let read =
+            |body: &mut Body| cited.into_iter().map(|note| Lines::from(body.note(note))).collect();
         let lines = self.lines(&entry, &tree, sink, read);
         self.package.content.show(kind, lines);
     }
@@ -134,12 +136,12 @@ impl<R: Read + Seek> Reader<'_, R> {
         for entry in self.entries(kind) {
             let Some(tree) = self.package.open(&entry) else { continue };
             let lines = self.lines(&entry, &tree, sink, |body| body.lines(tree.top()));
-            if let Some(earlier) = seen.get(&lines) {
+            if let Some(earlier) = seen.get(&*lines) {
                 self.body.trace.repeat(*earlier);
                 continue;
             }
-            seen.insert(lines.clone(), self.body.trace.parts.len() - 1);
-            self.package.content.show(kind, lines);
+            seen.insert((*lines).to_owned(), self.body.trace.parts.len() - 1);
+            self.package.content.show(kind, lines.with_kind(structure::Kind::Margin));
         }
     }
 
@@ -149,8 +151,8 @@ impl<R: Read + Seek> Reader<'_, R> {
         entry: &str,
         tree: &Tree,
         sink: &Sink<'_>,
-        read: impl FnOnce(&mut Body) -> String,
-    ) -> String {
+        read: impl FnOnce(&mut Body) -> Lines,
+    ) -> Lines {
         self.body.objects = Objects::read(&mut self.package, entry, sink);
         let mut lines = read(&mut self.body);
         let inserted = std::mem::take(&mut self.body.objects).close(&mut self.package);
@@ -159,7 +161,7 @@ impl<R: Read + Seek> Reader<'_, R> {
         self.body.trace.end_part(entry);
         count_marks(tree.top(), &mut self.body.review);
         self.package.close(HIDDEN, tree);
-        flow::trimmed(&lines)
+        lines.trimmed()
     }
 }
 

@@ -6,6 +6,7 @@ use std::io::{Read, Seek};
 use crate::archive::{Archive, resolve};
 use crate::content::{Joined, Unread};
 use crate::error::ReadError;
+use crate::lines::Lines;
 use crate::package::{FONTS, Media, PICTURES, Package, RECORDINGS, UNKNOWN};
 use crate::sink::Sink;
 use crate::xml::{Element, Tree, is_among};
@@ -85,7 +86,7 @@ impl<R: Read + Seek> Book<'_, R> {
         let mut gap = "";
         for name in chapters {
             let text = match &*ending(name) {
-                "svg" => self.drawn_page(name),
+                "svg" => self.drawn_page(name).into(),
                 ending if is_among(PICTURES, ending) => {
                     let is_new = self.package.archive.has(name) && self.package.claim(name);
                     self.media.pictures += usize::from(is_new);
@@ -94,7 +95,7 @@ impl<R: Read + Seek> Book<'_, R> {
                 _ => self.page(name),
             };
             if !text.is_empty() {
-                self.package.content.show(&**name, format!("{gap}{text}"));
+                self.package.content.show(&**name, Lines::from_iter([gap.to_owned().into(), text]));
                 gap = "\n";
             }
         }
@@ -120,9 +121,9 @@ impl<R: Read + Seek> Book<'_, R> {
     }
 
     /// The text of a page. A damaged or encrypted page is unread.
-    fn page(&mut self, name: &str) -> String {
+    fn page(&mut self, name: &str) -> Lines {
         if !self.package.claim(name) {
-            return String::new();
+            return Lines::default();
         }
         let page = if self.encrypted.contains(name) {
             Err(ReadError::Encrypted)
@@ -132,11 +133,11 @@ impl<R: Read + Seek> Book<'_, R> {
         let page = page.and_then(|page| html::without_pictures(&page));
         let content = &mut self.package.content;
         let page = page.map_err(|error| content.leave_out(name, error)).unwrap_or_default();
-        let Joined { text, unread, .. } = page.join(self.package.with_hidden);
+        let Joined { text, blocks, unread, .. } = page.join(self.package.with_hidden);
         for Unread { part, reason } in unread {
             content.leave_out(format_args!("{name}: {part}"), reason);
         }
-        text
+        Lines::of(text, blocks)
     }
 
     /// The text elements of a page in SVG. It also counts as a picture, because letters may be drawn as paths.

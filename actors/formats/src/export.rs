@@ -21,9 +21,7 @@ mod redline;
 mod render;
 mod resolve;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 pub use self::html::page;
 pub use self::redline::{Fate, Piece, Redline, Revision};
@@ -40,7 +38,7 @@ pub struct Export {
 /// A DOCX with tracked changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Exported {
-    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    #[serde(with = "crate::frame::base64_bytes")]
     pub bytes: Vec<u8>,
     pub formatting: Formatting,
     /// Each way in which the file differs from an exact redline of the original.
@@ -101,12 +99,4 @@ pub fn docx(original: &[u8], mut export: Export) -> Result<Exported, ReadError> 
         exported.notes.push("characters that a DOCX cannot hold are replaced by U+FFFD".to_owned());
     }
     Ok(exported)
-}
-
-fn to_base64<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(&STANDARD.encode(bytes))
-}
-
-fn from_base64<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-    STANDARD.decode(String::deserialize(from)?).map_err(serde::de::Error::custom)
 }

@@ -6,6 +6,7 @@ use encoding_rs::Encoding;
 use memchr::memmem;
 
 use crate::archive::Archive;
+use crate::container::Packed;
 use crate::content::Content;
 use crate::error::ReadError;
 use crate::packed::{Packing, Room};
@@ -13,7 +14,7 @@ use crate::rows::workbook::{self, ods};
 use crate::rows::{json, parquet, separated};
 use crate::sink::{Format, Item, Options, Sink};
 use crate::text::{self, Text, TextError, formats};
-use crate::{calendar, docx, epub, html, mail, odf, pdf, pptx, rtf};
+use crate::{bundle, calendar, doc, docx, epub, html, mail, msg, odf, pdf, picture, pptx, rtf};
 
 /// The beginning of a file, by which its format and its separator are guessed.
 const HEAD_BYTES: usize = 256 << 10;
@@ -61,6 +62,8 @@ fn any(mut file: &mut dyn Source, sink: &mut Sink<'_>) -> Result<(), ReadError> 
         parquet::read(file, sink)?;
     } else if head.starts_with(OFFICE_CONTAINER) {
         old_office(&whole(file)?, sink)?;
+    } else if sink.ocr.is_some() && picture::is_picture(&head) {
+        picture::read(&whole(file)?, sink)?;
     } else if formats::written(unmarked) == Some("PDF") || pdf::is_pdf(&head, &mut file)? {
         pdf::read(&whole(file)?, sink)?;
     } else if formats::written(unmarked) == Some("RTF") {
@@ -88,23 +91,31 @@ fn packed(
     sink: &mut Sink<'_>,
 ) -> Result<(), ReadError> {
     let mut archive = Archive::open(file, format)?;
-    let has = |prefix: &str| archive.names().iter().any(|name| name.starts_with(prefix));
-    if has(docx::BODY) {
-        docx::read(&mut archive, sink)
-    } else if workbook::is_xlsx(archive.names()) {
-        workbook::read_xlsx(archive, sink)
-    } else if has(workbook::XLSB_BOOK) {
-        workbook::read_xlsb(archive, sink)
-    } else if has(epub::CONTAINER) {
-        epub::read(&mut archive, sink)
-    } else if has(pptx::PRESENTATION) {
-        pptx::read(&mut archive, sink)
-    } else if odf::is_document(&mut archive) {
-        odf::read(&mut archive, sink)
-    } else if ods::is_ods(&mut archive) {
-        ods::read(archive, sink)
-    } else {
-        Err(TextError::Format(format).into())
+    match Packed::of(&mut archive) {
+        Packed::Docx => docx::read(&mut archive, sink),
+        Packed::Xlsx => workbook::read_xlsx(archive, sink),
+        Packed::Xlsb => workbook::read_xlsb(archive, sink),
+        Packed::Epub => epub::read(&mut archive, sink),
+        Packed::Pptx => pptx::read(&mut archive, sink),
+        Packed::Odf => odf::read(&mut archive, sink),
+        Packed::Ods => ods::read(archive, sink),
+        Packed::Files => bundle::read(&mut archive, sink),
+        Packed::Other => Err(TextError::Format(format).into()),
+    }
+}
+
+/// The media type of a file that has pages to look at.
+#[must_use]
+pub fn media_type(file: &[u8]) -> Option<&'static str> {
+    match formats::packed(file) {
+        Some("PNG") => Some("image/png"),
+        Some("JPEG") => Some("image/jpeg"),
+        Some("TIFF") => Some("image/tiff"),
+        found => {
+            let is_pdf = found == Some("PDF")
+                || found.is_none() && pdf::is_pdf(file, io::Cursor::new(file)).ok()?;
+            is_pdf.then_some("application/pdf")
+        }
     }
 }
 
@@ -112,6 +123,7 @@ fn packed(
 fn unpacked(file: &mut dyn Source, packing: Packing, sink: &mut Sink<'_>) -> Result<(), ReadError> {
     // Callers pass `Text` for a name that says nothing, such as `data.gz`.
     sink.format.take_if(|format| *format == Format::Text);
+    sink.ocr = None;
     let room = Room::of(file.seek(SeekFrom::End(0))?);
     let mut head = Vec::new();
     let mut content = packing.open(rewound(file)?, room)?;
@@ -145,8 +157,13 @@ fn unpacked(file: &mut dyn Source, packing: Packing, sink: &mut Sink<'_>) -> Res
     any(&mut io::Cursor::new(bytes), sink)
 }
 
-/// Reads a file in the older container of Office, of whose formats only XLS is supported.
+/// Reads a file in the older container of Office, of whose formats PPT is not supported.
 fn old_office(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
+    match cfb::CompoundFile::open(io::Cursor::new(bytes)) {
+        Ok(container) if container.is_stream(doc::STREAM) => return doc::read(bytes, sink),
+        Ok(container) if container.is_stream(msg::STREAM) => return msg::read(container, sink),
+        Ok(_) | Err(_) => {}
+    }
     if memmem::find(bytes, OFFICE_ENCRYPTED).is_some() {
         return Err(ReadError::Encrypted);
     }
@@ -232,7 +249,9 @@ fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<
         (Format::Csv, _) => separated::read(content, head, sink),
         (Format::Html, _) if !sink.options.keeps_html => {
             let page = at_most(content, WHOLE_MIB_MAX << 20, too_large)?;
-            sink.whole(html::content(&page)?)
+            let read =
+                if sink.options.is_main_content { html::main_content } else { html::content };
+            sink.whole(read(&page)?)
         }
         (Format::Html, _) | (Format::Text, None) => {
             plain(at_most(content, WHOLE_MIB_MAX << 20, too_large)?, sink)

@@ -2,6 +2,10 @@
 
 use std::ops::Range;
 
+use structure::Kind;
+
+use crate::lines::Lines;
+
 /// The part with the paragraphs that have struck text, without the marks, which can split a sentence.
 pub(crate) const UNMARKED: &str = "notation";
 const PLAIN: &str = "0123456789+-−=()";
@@ -42,7 +46,8 @@ pub(crate) struct Flow {
     struck: Vec<Range<usize>>,
     is_struck: bool,
     /// Lines that follow the paragraph, such as those of a text box that is anchored in it.
-    pub(crate) after: String,
+    pub(crate) after: Lines,
+    pub(crate) kind: Kind,
 }
 
 impl Flow {
@@ -74,8 +79,9 @@ impl Flow {
 
     /// Appends the paragraph to `lines`, after the label that it has in a list. If it has struck text, returns
     /// its line without the marks, for a scan.
-    pub(crate) fn end(mut self, label: &str, lines: &mut String) -> Option<String> {
+    pub(crate) fn end(mut self, label: &str, all: &mut Lines) -> Option<String> {
         self.push("");
+        let lines = &mut String::new();
         if !label.trim().is_empty() {
             lines.extend([label.trim(), " "]);
         }
@@ -87,7 +93,9 @@ impl Flow {
                 .for_each(|line| push_struck(line, lines));
             done = piece.end;
         }
-        lines.extend([&self.text[done..], "\n", &self.after]);
+        lines.extend([&self.text[done..], "\n"]);
+        all.push_block(self.kind, lines, None);
+        all.append(self.after);
         (!self.struck.is_empty()).then(|| self.text + "\n")
     }
 }
@@ -125,18 +133,25 @@ fn written(position: Position, text: String) -> String {
 
 /// Appends a row of a table as one line with tabs between its cells. A single cell is a frame around ordinary
 /// paragraphs, so it keeps its lines.
-pub(crate) fn push_row(cells: &[String], lines: &mut String) {
+pub(crate) fn push_row(cells: &[Lines], lines: &mut Lines) {
     if let [only] = cells {
-        return lines.push_str(only);
+        return lines.append(only.clone());
     }
-    let flat = |cell: &String| {
+    let flat = |cell: &Lines| {
         let pieces = cell.split(['\n', '\t']).map(str::trim).filter(|piece| !piece.is_empty());
         pieces.collect::<Vec<_>>().join(" ")
     };
     let row = cells.iter().map(flat).collect::<Vec<_>>().join("\t");
     if !row.trim().is_empty() {
-        lines.extend([&row, "\n"]);
+        lines.push_block(Kind::Row, &(row + "\n"), None);
     }
+}
+
+/// The kind of a paragraph with an outline level, which counts from 0. Running text has none, or the level 9.
+pub(crate) fn kind_of_outline(level: Option<usize>) -> Kind {
+    level
+        .filter(|&level| level < 9)
+        .map_or(Kind::Paragraph, |level| Kind::Heading(level.min(5) as u8 + 1))
 }
 
 /// The mark of a footnote, both in the text and before the note. Brackets tell it from an exponent.

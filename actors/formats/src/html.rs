@@ -7,6 +7,7 @@ use dom_query::Document;
 use crate::content::Content;
 use crate::error::ReadError;
 use crate::flow::UNMARKED;
+use crate::lines::Lines;
 use crate::package::Media;
 
 mod charset;
@@ -27,6 +28,7 @@ use lines::Reading;
 /// The time of the parser grows with the square of the depth. Browsers stop at this depth, too.
 const DEPTH_MAX: usize = 512;
 const VOID: &str = "area base br col embed frame hr img input link meta param source track wbr";
+const FURNITURE: &str = "nav, body > footer, [role=navigation], [role=banner], [role=contentinfo]";
 /// Elements whose end tag may be left out.
 const SELF_ENDING: &str = "a dd dt li option p rp rt tbody td th thead tr";
 
@@ -76,6 +78,37 @@ pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
     Ok(content)
 }
 
+/// The main content of a page. Unless the extraction is sure of it, the page only loses the parts that it marks as
+/// menus, banners and footers.
+pub(crate) fn main_content(html: &str) -> Result<Content, ReadError> {
+    let document = parse(html)?;
+    let media = Media { pictures: markup::linked_pictures(&document), recordings: 0 };
+    let main = document.select("main, [role=main]");
+    let mut content = match main.nodes() {
+        [only] if only.normalized_char_count() > 0 => {
+            let title = document.select_single("head > title").html();
+            let title = if main.select("h1").exists() { "" } else { &title };
+            let page = Document::from(format!("{title}{}", only.html()));
+            page.select("nav, [role=navigation]").remove();
+            account(&page, html)
+        }
+        _ if let Some(content) = crate::page::sure_content(html) => content,
+        _ => {
+            let length = document.root().normalized_char_count();
+            let furniture = document.select(FURNITURE);
+            // A table of contents is all menu.
+            if furniture.nodes().iter().map(|node| node.normalized_char_count()).sum::<usize>()
+                < length * 9 / 10
+            {
+                furniture.remove();
+            }
+            account(&document, html)
+        }
+    };
+    media.report(&mut content);
+    Ok(content)
+}
+
 /// The [`content`] of a page whose container reports the pictures that the page refers to.
 pub(crate) fn without_pictures(html: &str) -> Result<Content, ReadError> {
     Ok(account(&parse(html)?, html))
@@ -97,9 +130,23 @@ fn account(document: &Document, html: &str) -> Content {
         .map(|reading| lines::paragraphs(document.root(), reading));
     let rewritten = notation::rewrite(document.root());
     let visible = lines::paragraphs(document.root(), Reading::Numbered);
-    content.show("body", visible.join("\n").trim_start_matches(' ').trim_end().to_owned());
-    let mut seen: HashSet<&String> = visible.iter().collect();
-    for text in unmarked.iter().flatten().chain(&rewritten.removed).filter(|text| seen.insert(text))
+    let mut body = Lines::default();
+    for (kind, text) in &visible {
+        body.push_block(
+            *kind,
+            if body.is_empty() { text.trim_start_matches(' ') } else { text },
+            None,
+        );
+        body.push_str("\n");
+    }
+    content.show("body", body.trimmed());
+    let mut seen: HashSet<&String> = visible.iter().map(|(_, text)| text).collect();
+    for text in unmarked
+        .iter()
+        .flatten()
+        .map(|(_, text)| text)
+        .chain(&rewritten.removed)
+        .filter(|text| seen.insert(text))
     {
         content.hide(UNMARKED, text.trim().to_owned());
     }

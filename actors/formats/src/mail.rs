@@ -148,7 +148,7 @@ fn body(message: &Message<'_>, number: usize, part: &MessagePart<'_>, sink: &Sin
 }
 
 /// Leaves out long numbers, because one in ten random ones passes the check of a card number.
-fn without_serials(line: &str) -> String {
+pub(crate) fn without_serials(line: &str) -> String {
     let runs = line.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
     let kept = runs.filter(|run| run.len() < SERIAL_DIGITS || !run[0].is_ascii_digit());
     kept.map(String::from_utf8_lossy).collect()

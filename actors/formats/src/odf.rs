@@ -7,6 +7,8 @@ mod styles;
 use std::collections::{HashMap, HashSet};
 use std::io::{Read, Seek};
 
+use structure::{Kind, Place};
+
 use self::body::Body;
 use self::styles::Styles;
 use crate::archive::{Archive, resolve};
@@ -48,7 +50,7 @@ pub(crate) fn read(
         if document.name() == "presentation" {
             read_slides(document, &mut body, &mut package);
         } else {
-            package.content.show("body", flow::trimmed(&body.lines(document)));
+            package.content.show("body", body.lines(document).trimmed());
             package.content.show("notes", flow::trimmed(&std::mem::take(&mut body.notes)));
             common.iter().for_each(|common| read_margins(common.top(), &mut body, &mut package));
         }
@@ -72,7 +74,10 @@ fn read_slides(
     let slides = presentation.children().filter(|child| child.name() == "page");
     for (number, slide) in (1..).zip(slides) {
         if !body.styles.is_hidden_slide(slide) {
-            package.content.show(format!("slide {number}"), flow::trimmed(&body.lines(slide)));
+            package.content.show(
+                format!("slide {number}"),
+                body.lines(slide).trimmed().at(&Place::Slide(number)),
+            );
         }
     }
 }
@@ -89,8 +94,8 @@ fn read_margins(top: Element<'_>, body: &mut Body, package: &mut Package<'_, imp
         else {
             continue;
         };
-        let lines = flow::trimmed(&body.lines(margin));
-        if seen.insert(lines.clone()) {
+        let lines = body.lines(margin).trimmed().with_kind(Kind::Margin);
+        if seen.insert((*lines).to_owned()) {
             package.content.show(part, lines);
         }
     }
@@ -128,7 +133,7 @@ fn embedded(package: &mut Package<'_, impl Read + Seek>, entry: &str) -> Option<
         Some(formula) => formula.all("annotation").next().unwrap_or(formula).take(),
         None => {
             let mut body = Body::new(Styles::read([tree.top()].into_iter()), HashMap::new());
-            body.lines(tree.top()) + &body.notes
+            body.lines(tree.top()).into_parts().0 + &body.notes
         }
     };
     package.close("embedded objects", &tree);

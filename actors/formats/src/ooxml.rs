@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
 use crate::archive::resolve;
+use crate::lines::Lines;
 use crate::package::Package;
 use crate::sink::Sink;
 use crate::xml::{Element, is_among};
@@ -79,7 +80,7 @@ impl Objects {
             }
             let lines = match &*link.kind {
                 "diagramData" => drawn(package, &link, "diagrams", |top| {
-                    drawing::lines(top, &mut Self::default())
+                    drawing::lines(top, &mut Self::default()).into_parts().0
                 }),
                 "chart" | "chartEx" => drawn(package, &link, "charts", chart::lines),
                 "aFChunk" | "oleObject" | "package" => package.nested(&link.entry, sink),
@@ -91,10 +92,10 @@ impl Objects {
     }
 
     /// Appends the object that this element places, if it places one.
-    pub(crate) fn place(&mut self, element: Element<'_>, lines: &mut String) {
+    pub(crate) fn place(&mut self, element: Element<'_>, lines: &mut Lines) {
         if !self.by_id.is_empty() && is_among(PLACEHOLDERS, element.name()) {
             let object = link_id(element).and_then(|id| self.by_id.remove(&id));
-            lines.extend(object.map(|object| object.lines));
+            object.inspect(|object| lines.push_str(&object.lines));
         }
     }
 

@@ -6,6 +6,8 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
+use crate::content::Content;
+use crate::lines::Lines;
 use crate::{Unread, bounded, html};
 
 mod article;
@@ -30,6 +32,9 @@ pub use tokens::count_tokens;
 
 /// Bytes at the start of a file that show whether it is a page.
 const SNIFFED_BYTES: usize = 1_024;
+/// Least confidence at which an import trusts the extraction, and the least length of its text.
+const SURE_CONFIDENCE: f64 = 0.9;
+const SURE_BYTES_MIN: usize = 500;
 /// The detector names languages by ISO 639-3, pages by ISO 639-1. Each word is the first code and then the second.
 const LANGUAGES: &str = "afraf akaak amham araar azeaz belbe benbn bulbg catca cescs cmnzh cymcy danda deude ellel \
     engen epoeo estet finfi frafr gujgu hebhe hinhi hrvhr hunhu hyehy indid itait javjv jpnja kankn katka khmkm korko \
@@ -78,20 +83,48 @@ pub fn of_html(html: &str, options: &Options) -> Page {
     article.page.with_content(html, article.blocks, options)
 }
 
+/// The main content as an import stores it, if the extraction is sure of it.
+pub(crate) fn sure_content(html: &str) -> Option<Content> {
+    let article::Article { page, blocks, .. } =
+        article::of(html, &Options { confidence: true, ..Options::default() });
+    let mut lines = Lines::default();
+    let has_title = blocks.first().is_some_and(|first| {
+        first.kind == Kind::Heading(1) || Some(&first.text) == page.title.as_ref()
+    });
+    let title =
+        page.title.filter(|_| !has_title).map(|text| Block { kind: Kind::Heading(1), text });
+    for Block { kind, text } in title.into_iter().chain(blocks) {
+        let parts: Vec<_> = if kind == Kind::Table { text.lines().collect() } else { vec![&text] };
+        for part in parts {
+            lines.push_block(kind.into(), &format!("{part}\n"), None);
+        }
+        lines.push_str("\n");
+    }
+    (page.confidence? >= SURE_CONFIDENCE && lines.len() >= SURE_BYTES_MIN).then_some(())?;
+    let mut content = Content::default();
+    content.show("body", lines.trimmed());
+    page.unread.iter().for_each(|unread| content.leave_out(&unread.part, &unread.reason));
+    Some(content)
+}
+
 /// Splits a text into paragraphs. The confidence is 1 if all of it is returned and readable.
 #[must_use]
 pub fn of_text(text: &str, options: &Options) -> Page {
-    of_partial_text(text, Vec::new(), options)
+    of_blocks(text, paragraphs(text), Vec::new(), options)
 }
 
-/// Splits the text of a file into paragraphs. `unread` has the other parts of the file.
-fn of_partial_text(text: &str, unread: Vec<Unread>, options: &Options) -> Page {
+fn paragraphs(text: &str) -> Vec<Block> {
     let unix = text.replace("\r\n", "\n");
     let paragraphs = unix.split("\n\n").filter(|part| !part.trim().is_empty());
-    let blocks = paragraphs
-        .map(|part| Block { kind: Kind::Paragraph, text: part.trim_matches('\n').to_owned() });
+    paragraphs
+        .map(|part| Block { kind: Kind::Paragraph, text: part.trim_matches('\n').to_owned() })
+        .collect()
+}
+
+/// The page of a text or a file. `unread` has the other parts of the file.
+fn of_blocks(text: &str, blocks: Vec<Block>, unread: Vec<Unread>, options: &Options) -> Page {
     let page = Page { confidence: options.confidence.then_some(1.0), unread, ..Page::default() };
-    page.with_content(text, blocks.collect(), options)
+    page.with_content(text, blocks, options)
 }
 
 /// Decodes a page that declares its encoding in its media type or its head. A byte order mark overrides both.

@@ -6,10 +6,13 @@ use hayro_syntax::object::Dict;
 use hayro_syntax::{LoadPdfError, Pdf};
 use memchr::memmem;
 
-use self::gaps::Gaps;
+use self::canvas::Drawn;
+use self::gaps::{Gap, Gaps};
 use self::interpreter::Shared;
 use crate::content::Content;
 use crate::error::ReadError;
+use crate::layout::{self, Page};
+use crate::recognition::Scans;
 use crate::sink::Sink;
 
 mod canvas;
@@ -18,16 +21,15 @@ mod font;
 mod gaps;
 mod interpreter;
 mod layers;
-mod lines;
 mod objects;
-mod order;
 mod parts;
 mod pen;
 mod revisions;
+mod shapes;
 mod streams;
 mod strings;
 
-const PAGES_MAX: usize = 5_000;
+pub(crate) const PAGES_MAX: usize = 5_000;
 /// Viewers look for the header in so many bytes at the start of a file, and for `%%EOF` in as many at its end.
 const EDGE_BYTES: usize = 1_024;
 
@@ -46,7 +48,7 @@ pub(crate) fn is_pdf(head: &[u8], mut file: impl Read + Seek) -> io::Result<bool
     Ok(tail.ends_with(b"%%EOF") && memmem::find(&tail, b"startxref").is_some())
 }
 
-fn header(bytes: &[u8]) -> Option<usize> {
+pub(crate) fn header(bytes: &[u8]) -> Option<usize> {
     memmem::find(&bytes[..bytes.len().min(EDGE_BYTES)], b"%PDF-")
 }
 
@@ -55,7 +57,7 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
     let pdf = open(file)?;
     let catalog = pdf.xref().get::<Dict<'_>>(pdf.xref().root_id()).unwrap_or_default();
     let mut shared = Shared::new(&catalog);
-    let mut content = pages(&pdf, &mut shared)?;
+    let mut content = pages(&pdf, &mut shared, sink)?;
     let counted = catalog.get::<Dict<'_>>("Pages").and_then(|tree| tree.get::<usize>("Count"));
     if let Some(counted) = counted.filter(|&counted| counted > pdf.pages().len()) {
         let missing = counted - pdf.pages().len();
@@ -74,7 +76,7 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
 }
 
 /// Opens a file with the empty password, which suffices if it only restricts printing or copying.
-fn open(file: &[u8]) -> Result<Pdf, ReadError> {
+pub(crate) fn open(file: &[u8]) -> Result<Pdf, ReadError> {
     let pdf = Pdf::new(file.to_vec()).map_err(|error| match error {
         LoadPdfError::Decryption(_) => ReadError::Encrypted,
         LoadPdfError::Invalid => ReadError::damaged("PDF", "its pages cannot be found"),
@@ -87,20 +89,31 @@ fn open(file: &[u8]) -> Result<Pdf, ReadError> {
 }
 
 /// Fails if no page has text, because a verdict on the properties alone would pass for a verdict on the file.
-fn pages<'a>(pdf: &'a Pdf, shared: &mut Shared<'a>) -> Result<Content, ReadError> {
-    let mut content = Content::default();
+fn pages<'a>(pdf: &'a Pdf, shared: &mut Shared<'a>, sink: &Sink<'_>) -> Result<Content, ReadError> {
+    let mut hidden = Content::default();
+    let mut pages = Vec::new();
     let mut gaps = Gaps::default();
-    let mut has_text = false;
+    let mut scans = Scans::new(sink.ocr);
     for (number, page) in (1..).zip(pdf.pages().iter()) {
-        let drawn = interpreter::page(page, shared)?;
-        has_text |= !drawn.visible.is_empty();
-        content.show(format!("page {number}"), drawn.visible);
-        content.hide(format!("hidden text of page {number}"), drawn.hidden);
-        gaps.add(number, drawn.gaps);
+        let Drawn { mut visible, hidden: unseen, gaps: mut own, is_scanned } =
+            interpreter::page(page, shared)?.finish();
+        if is_scanned && scans.draw(number, &mut visible) {
+            own.retain(|gap| !matches!(gap, Gap::Scan | Gap::NoText | Gap::Glyphs));
+        }
+        let mut page = Page::new(visible);
+        own.extend((page.has_covered_text && !sink.options.with_hidden).then_some(Gap::Covered));
+        for text in std::iter::once(unseen).chain(page.hidden.drain(..)) {
+            hidden.hide(format!("hidden text of page {number}"), text);
+        }
+        gaps.add(number, own);
+        pages.push(page);
     }
-    if !has_text {
+    if !pages.iter().any(Page::has_text) && !scans.has_pages() {
         return Err(gaps.into_error());
     }
+    let mut content = layout::content(pages);
+    content.append(hidden);
+    scans.report(&mut content);
     gaps.report(&mut content);
     Ok(content)
 }

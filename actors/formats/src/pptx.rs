@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::io::{Read, Seek};
 
+use structure::Place;
+
 use crate::archive::Archive;
 use crate::error::ReadError;
-use crate::flow;
+use crate::lines::Lines;
 use crate::ooxml::{self, Objects, drawing};
 use crate::package::Package;
 use crate::sink::Sink;
@@ -25,7 +27,7 @@ pub(crate) fn read(
     for (number, id) in (1..).zip(ids) {
         let part = format!("slide {number}");
         match entries.get(&id) {
-            Some(entry) => slide(&mut package, entry, &part, sink),
+            Some(entry) => slide(&mut package, entry, number, sink),
             None => package.content.leave_out(part, "it is missing from the file"),
         }
     }
@@ -33,15 +35,16 @@ pub(crate) fn read(
     package.finish(sink)
 }
 
-fn slide(package: &mut Package<'_, impl Read + Seek>, entry: &str, part: &str, sink: &Sink<'_>) {
+fn slide(package: &mut Package<'_, impl Read + Seek>, entry: &str, number: u32, sink: &Sink<'_>) {
     let Some(tree) = package.open(entry) else { return };
     let mut objects = Objects::read(package, entry, sink);
     let shown = tree
         .top()
         .children()
         .filter(|slide| !slide.has("show", "0") && !slide.has("show", "false"));
-    let mut lines: String = shown.map(|slide| drawing::lines(slide, &mut objects)).collect();
+    let mut lines: Lines = shown.map(|slide| drawing::lines(slide, &mut objects)).collect();
     lines.push_str(&objects.close(package));
-    package.content.show(part, flow::trimmed(&lines));
-    package.close(part, &tree);
+    let part = format!("slide {number}");
+    package.content.show(&*part, lines.trimmed().at(&Place::Slide(number)));
+    package.close(&part, &tree);
 }

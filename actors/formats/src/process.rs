@@ -12,12 +12,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use encryption::Key;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{ReadError, shortened};
 use crate::frame;
+use crate::ocr::{Recognition, Tesseract};
 use crate::sink::{Item, Options};
 
 /// The subcommand of this binary that calls [`run`](crate::worker::run).
@@ -31,6 +32,9 @@ const PAGE_CPU_S: u64 = 8;
 /// Limits of an export. Its work depends on the texts as much as on the file.
 const EXPORT_CPU_S: u64 = 20;
 const EXPORT_MEMORY_MIB: u64 = 1024;
+/// Limits for drawing a page, and again for the program that reads it.
+const PICTURE_CPU_S: u64 = 40;
+const PICTURE_MEMORY_MIB: u64 = 1024;
 /// A file earns a second of CPU time with so much text, so that a data set is read however well it is packed.
 const TEXT_BYTES_PER_CPU_S: u64 = 8 << 20;
 /// Text earns time up to this multiple of the file's size, so that a small hostile file earns little.
@@ -46,6 +50,10 @@ pub enum Request {
     Page { media_type: String, options: crate::page::Options },
     /// Ends with an [`Exported`](crate::export::Exported). The file is the original, or empty.
     Export(crate::export::Export),
+    /// Ends with the [`Recognition`] of a page, which counts from 1.
+    Ocr { tesseract: Tesseract, page: u32 },
+    /// Ends with a page as a [`Png`](crate::picture::Png), or with `None` if the file has no such page.
+    Picture { page: u32 },
 }
 
 /// The content of a file.
@@ -116,6 +124,22 @@ pub struct Parser {
 }
 
 impl Parser {
+    /// Reads one scanned page of a PDF or a picture. It fails only if another attempt may succeed.
+    pub fn read_page(
+        &mut self,
+        tesseract: &Tesseract,
+        file: &[u8],
+        page: u32,
+    ) -> Result<Recognition, ReadError> {
+        let request = Request::Ocr { tesseract: tesseract.clone(), page };
+        match self.call(request, Source::Bytes(file), &mut |_| ControlFlow::Continue(())) {
+            Err(error) if !matches!(error, ReadError::Unavailable(_)) => {
+                Ok(Recognition::Unread(format!("OCR has failed: {error}")))
+            }
+            outcome => outcome,
+        }
+    }
+
     /// Blocks until the request has ended, or `each` breaks it off. Time in `each` does not count for the limit.
     pub fn call<T: DeserializeOwned>(
         &mut self,
@@ -140,6 +164,10 @@ impl Parser {
         if matches!(request, Request::Export(_)) {
             limits.cpu_s = EXPORT_CPU_S;
             limits.memory_mib = EXPORT_MEMORY_MIB;
+        }
+        if matches!(request, Request::Ocr { .. } | Request::Picture { .. }) {
+            limits.cpu_s = PICTURE_CPU_S;
+            limits.memory_mib = PICTURE_MEMORY_MIB;
         }
         let mut call = Call { request, path, key, limits };
         self.process.take_if(|process| !matches!(process.child.try_wait(), Ok(None)));
@@ -232,6 +260,10 @@ impl Process {
 
     /// Returns the signal that ended the process.
     fn kill(&mut self) -> Option<i32> {
+        // The group also has the program for OCR. Until the process is awaited, no other can have its number.
+        if matches!(self.child.try_wait(), Ok(None)) {
+            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        }
         self.child.kill().and_then(|()| self.child.wait()).ok()?.signal()
     }
 }

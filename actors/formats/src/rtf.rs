@@ -1,6 +1,6 @@
 //! RTF: the body, then notes, headers and footers. The text of any group that is unknown is hidden.
 
-mod fonts;
+pub(crate) mod fonts;
 mod output;
 mod tokens;
 mod words;
@@ -28,6 +28,7 @@ struct Group {
     is_hidden: bool,
     is_deleted: bool,
     is_in_table: bool,
+    outline: Option<usize>,
     /// Whether it is the label of a list item, which ends with a tab.
     is_label: bool,
     /// Number of bytes after `\u` that repeat the character for older programs.
@@ -49,8 +50,10 @@ struct Reader {
     units: Vec<u16>,
     /// Bytes of a fallback that are still to come.
     skips: usize,
-    /// Whether the last control word was `\*`.
+    /// Whether the last control word was `\*` at the start of a group. Elsewhere it only marks the next word.
     is_optional: bool,
+    /// Whether the last token has opened a group.
+    is_at_start: bool,
     /// The names of the styles, each with a semicolon after it.
     style_names: String,
     notes: u32,
@@ -89,6 +92,7 @@ pub(crate) fn read(bytes: &[u8], sink: &mut Sink<'_>) -> Result<(), ReadError> {
 
 impl Reader {
     fn take(&mut self, token: Token<'_>) -> Result<(), ReadError> {
+        let is_open = matches!(token, Token::Open);
         match token {
             Token::Text(bytes) => self.push_bytes(bytes),
             Token::Byte(byte) => self.push_bytes(&[byte]),
@@ -118,6 +122,7 @@ impl Reader {
             }
             Token::Close => self.close(),
         }
+        self.is_at_start = is_open;
         Ok(())
     }
 
@@ -197,7 +202,7 @@ impl Reader {
     }
 
     fn control(&mut self, word: &str, number: Option<i32>) {
-        let is_optional = std::mem::replace(&mut self.is_optional, word == "*");
+        let is_optional = std::mem::replace(&mut self.is_optional, word == "*" && self.is_at_start);
         if let Some(destination) = words::destination(word) {
             self.enter(word, destination);
         } else if self.group.destination == Destination::Fonts && !is_optional {
@@ -269,13 +274,20 @@ impl Reader {
                 };
             }
             "listtext" | "pntext" => group.is_label = true,
-            "pard" => group.is_in_table = false,
+            "pard" => {
+                group.is_in_table = false;
+                group.outline = None;
+            }
+            "outlinelevel" => group.outline = number.and_then(|level| level.try_into().ok()),
             "intbl" => group.is_in_table = true,
             "chftn" => self.mark_note(),
             "line" => self.write("\n"),
             "par" | "sect" | "page" | "column" | "nestrow" => {
-                let is_in_table = group.is_in_table;
-                self.end(|story| story.end_paragraph(is_in_table));
+                let Group { is_in_table, outline, .. } = *group;
+                self.end(|story| {
+                    story.set_outline(outline);
+                    story.end_paragraph(is_in_table);
+                });
             }
             "cell" => self.end(Story::end_cell),
             "row" => self.end(Story::end_row),

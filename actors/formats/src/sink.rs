@@ -6,9 +6,12 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use structure::{Block, Kind, Place};
 
 use crate::content::{Content, Joined, Origin, Unread};
 use crate::error::{ReadError, shortened};
+use crate::lines::Lines;
+use crate::recognition::Recognitions;
 
 /// Names of the column or field with the text, unless the caller names another.
 pub(crate) const TEXT_NAMES: [&str; 2] = ["text", "content"];
@@ -69,9 +72,19 @@ pub struct Options {
     pub keeps_html: bool,
     /// A longer document fails.
     pub characters_max: Option<usize>,
+    /// Reads only the main content of a web page.
+    pub is_main_content: bool,
+    /// The pages that OCR has read so far. With it, a file that has only scanned pages is a document without text.
+    pub ocr: Option<Recognitions>,
 }
 
 impl Options {
+    /// Reads the text that is stored as a document.
+    #[must_use]
+    pub fn of_import() -> Self {
+        Self { all_columns: true, is_main_content: true, ..Self::default() }
+    }
+
     /// Position of the column with the text among these names.
     pub(crate) fn text_column<S: AsRef<str>>(&self, names: &[S]) -> Option<usize> {
         if self.columns.is_empty() {
@@ -109,12 +122,32 @@ pub struct Document {
     /// The values of [`Options::fields`]. Cells of a table are strings.
     pub fields: BTreeMap<String, Value>,
     pub text: String,
+    /// The blocks that the reader knows. A scan gets none.
+    pub blocks: Vec<Block>,
+    /// The sheet of a row.
+    pub sheet: Option<String>,
+    /// The pages that OCR has yet to read, if [`Options::ocr`] is set.
+    pub scanned_pages: Vec<u32>,
     /// The places of the file that the text comes from.
     pub origins: Vec<Origin>,
     /// The parts of the file or the row that were left out.
     pub unread: Vec<Unread>,
     /// Why this row has no text. The other rows are read all the same.
     pub error: Option<ReadError>,
+}
+
+impl Document {
+    /// Appends it to the one text of its file, after a blank line.
+    pub fn append_to(&self, text: &mut String, blocks: &mut Vec<Block>) {
+        text.push_str(if text.is_empty() { "" } else { "\n\n" });
+        let place = self.sheet.as_deref().map(|name| Place::Sheet(name.into()));
+        let row = place
+            .is_some()
+            .then(|| Block { place, ..Block::new(Kind::Paragraph, 0..self.text.len()) });
+        blocks
+            .extend(self.blocks.iter().cloned().chain(row).map(|block| block.shifted(text.len())));
+        text.push_str(&self.text);
+    }
 }
 
 /// One piece of the reader's output.
@@ -131,6 +164,8 @@ pub(crate) struct Sink<'a> {
     pub(crate) options: &'a Options,
     /// The format in the options, unless the reader has a reason to guess.
     pub(crate) format: Option<Format>,
+    /// That of the options, unless the file is packed, so that its pages cannot be drawn.
+    pub(crate) ocr: Option<&'a Recognitions>,
     each: &'a mut dyn FnMut(Item) -> io::Result<()>,
     read_any: ReadAny,
     /// Number of files around this one.
@@ -154,6 +189,7 @@ impl<'a> Sink<'a> {
         Self {
             options,
             format: options.format,
+            ocr: options.ocr.as_ref(),
             each,
             read_any,
             nesting: 0,
@@ -200,8 +236,12 @@ impl<'a> Sink<'a> {
             ..Options::default()
         };
         let mut each = |item| {
-            let Item::Document(Document { text, unread, error, .. }) = item else { return Ok(()) };
-            content.show(name, text);
+            let Item::Document(Document { text, blocks, unread, error, .. }) = item else {
+                return Ok(());
+            };
+            // The pages of an inner file are not those of the document.
+            let blocks = blocks.into_iter().map(|block| Block::new(block.kind, block.bytes));
+            content.show(name, Lines::of(text, blocks.collect()));
             for Unread { part, reason } in unread {
                 content.leave_out(format_args!("{name}: {part}"), reason);
             }
@@ -263,18 +303,25 @@ impl<'a> Sink<'a> {
         self.unread.extend(attached.take_unread());
         content.append(attached);
         self.unread.iter().for_each(|Unread { part, reason }| content.leave_out(part, reason));
-        let Joined { text, origins, unread } = content.join(self.options.with_hidden);
+        document.scanned_pages = std::mem::take(&mut content.scanned_pages);
+        let has_scans =
+            !document.scanned_pages.is_empty() || self.ocr.is_some_and(|read| !read.is_empty());
+        let Joined { text, blocks, origins, unread } = content.join(self.options.with_hidden);
         if let Some(most) = self.options.characters_max
             && text.len() > most
             && text.chars().count() > most
         {
             return Err(ReadError::too_large(most as u64, "characters"));
         }
-        if text.is_empty() {
+        // A verdict on no text would pass for a verdict on the file.
+        if text.is_empty()
+            && (!has_scans || self.options.with_hidden && document.scanned_pages.is_empty())
+        {
             let only = |Unread { part, reason }| ReadError::OnlyUnread { part, reason };
             return Err(unread.into_iter().next().map_or(ReadError::Empty, only));
         }
         document.text = text;
+        document.blocks = if self.options.with_hidden { Vec::new() } else { blocks };
         document.origins = origins;
         document.unread = unread;
         Ok(())

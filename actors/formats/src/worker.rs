@@ -61,6 +61,8 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
             finish(out, crate::page::extract(&bytes, &media_type, &options))
         }
         Request::Export(export) => finish(out, crate::export::docx(&bytes, export)),
+        Request::Ocr { tesseract, page } => finish(out, tesseract.recognize(&bytes, page)),
+        Request::Picture { page } => finish(out, crate::picture::for_screen(&bytes, page)),
         Request::Documents(options) => {
             let outcome = match call.path.map(|path| open(&path, call.key)) {
                 Some(Ok(file)) => documents(&mut BufReader::new(file), &options, call.limits, out),

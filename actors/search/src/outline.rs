@@ -3,6 +3,8 @@
 //!
 //! After a change here, raise `text::FORMAT`, so that search indexes are rebuilt.
 
+use structure::Structure;
+
 /// Longest line that labels other lines.
 const LABEL_BYTES_MAX: usize = 240;
 /// Longest heading without Markdown's `#`.
@@ -77,19 +79,33 @@ pub struct Cursor<'a> {
     next: usize,
     /// The last line that was not blank, and whether a blank one followed it.
     previous: Option<(&'a str, bool)>,
+    /// With the blocks of a file, headings and tables are not guessed.
+    structure: Option<&'a Structure>,
     outline: Outline,
 }
 
 impl<'a> Cursor<'a> {
     #[must_use]
     pub fn new(text: &'a str) -> Self {
-        Self { text, next: 0, previous: None, outline: Outline::default() }
+        Self::along(text, None)
+    }
+
+    /// A cursor in a text that may have blocks from a file.
+    #[must_use]
+    pub fn along(text: &'a str, structure: Option<&'a Structure>) -> Self {
+        Self { text, next: 0, previous: None, structure, outline: Outline::default() }
     }
 
     /// A cursor in a part of a text, whose first line has this outline.
     pub(crate) fn within(part: &'a str, outline: Outline) -> Self {
         let first = part.split_inclusive('\n').next().unwrap_or_default();
-        Self { text: part, next: first.len(), previous: Some((first.trim(), false)), outline }
+        Self {
+            text: part,
+            next: first.len(),
+            previous: Some((first.trim(), false)),
+            structure: None,
+            outline,
+        }
     }
 
     /// The outline of the line that contains the offset `byte`. Offsets must not decrease between calls.
@@ -98,13 +114,40 @@ impl<'a> Cursor<'a> {
             if self.next > byte {
                 break;
             }
-            self.next += line.len();
+            let bytes = self.next..self.next + line.len();
+            self.next = bytes.end;
             match line.trim() {
                 "" => self.previous = self.previous.map(|(line, _)| (line, true)),
+                line if let Some(structure) = self.structure => {
+                    self.read_block(line, structure, structure.touching(&bytes).start)
+                }
                 line => self.read(line),
             }
         }
         &self.outline
+    }
+
+    fn read_block(&mut self, line: &'a str, structure: &Structure, at: usize) {
+        let own = structure.blocks().get(at).map(|block| block.kind).unwrap_or_default();
+        let is_in_table = structure
+            .continues_table(self.text, at.min(structure.blocks().len().saturating_sub(1)));
+        let Outline { labels, is_label, is_code, .. } = &mut self.outline;
+        labels.retain(|(kind, _)| match kind {
+            _ if own == structure::Kind::Margin => false,
+            Kind::Title | Kind::Heading(_) | Kind::PlainHeading => true,
+            Kind::Opening => *is_label || is_in_table || matches!(own, structure::Kind::Item(_)),
+            Kind::TableHeader => is_in_table,
+        });
+        *is_code = own == structure::Kind::Code;
+        let kind = match own {
+            structure::Kind::Heading(level) => Some(Kind::Heading(level.into())),
+            structure::Kind::Row => (!is_in_table).then_some(Kind::TableHeader),
+            structure::Kind::Code | structure::Kind::Margin => None,
+            structure::Kind::Paragraph | structure::Kind::Item(_) | structure::Kind::Quote => {
+                kind(line, self.previous).filter(|kind| matches!(kind, Kind::Title | Kind::Opening))
+            }
+        };
+        self.label(line, kind);
     }
 
     fn read(&mut self, line: &'a str) {
@@ -117,12 +160,18 @@ impl<'a> Cursor<'a> {
             Kind::TableHeader => is_row(line),
         });
         // A comment in a block of code looks like a heading.
-        let kind = kind(line, self.previous).filter(|_| !*is_code && line.len() <= LABEL_BYTES_MAX);
+        let kind = kind(line, self.previous).filter(|_| !*is_code);
+        self.label(line, kind);
+    }
+
+    fn label(&mut self, line: &'a str, kind: Option<Kind>) {
+        let kind = kind.filter(|_| line.len() <= LABEL_BYTES_MAX);
         if let Some(kind) = kind {
-            labels.retain(|(outer, _)| *outer < kind);
-            labels.push((kind, line.to_owned()));
+            self.outline.labels.retain(|(outer, _)| *outer < kind);
+            self.outline.labels.push((kind, line.to_owned()));
         }
-        (*is_label, self.previous) = (kind.is_some(), Some((line, false)));
+        self.outline.is_label = kind.is_some();
+        self.previous = Some((line, false));
     }
 }
 

@@ -7,9 +7,11 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use structure::Structure;
+
 use crate::answer::Source;
 use crate::outline::Cursor;
-use crate::passages::passages;
+use crate::passages::passages_along;
 use crate::query::{Pattern, Query};
 use crate::words::{fold, stems, words};
 use crate::{IsLate, Key, Passage};
@@ -68,7 +70,13 @@ impl Analysed {
     /// A passage is also found by the title and by the lines that it stands under.
     #[must_use]
     pub fn new(title: &str, text: &str) -> Self {
-        let mut cursor = Cursor::new(text);
+        Self::along(title, text, None)
+    }
+
+    /// The same for a text that may have blocks from a file.
+    #[must_use]
+    pub fn along(title: &str, text: &str, structure: Option<&Structure>) -> Self {
+        let mut cursor = Cursor::along(text, structure);
         let part = |bytes: Range<usize>| {
             let source =
                 Source { title, outline: cursor.at(bytes.start), text: &text[bytes.clone()] };
@@ -76,7 +84,13 @@ impl Analysed {
             let labels = labels.filter(|stem| stem.len() <= LABEL_STEM_BYTES_MAX);
             Unit::new(Level::Passage, bytes, labels.chain(stems(source.text)))
         };
-        Self(passages(text).into_iter().map(part).chain([Unit::whole(text)]).collect())
+        Self(
+            passages_along(text, structure)
+                .into_iter()
+                .map(part)
+                .chain([Unit::whole(text)])
+                .collect(),
+        )
     }
 
     /// A set of terms without spaces, for [`TextIndex::with_all`].

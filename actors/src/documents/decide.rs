@@ -9,12 +9,12 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
 use protocol::documents::{
-    Access, Action, Change, Denial, Document, NewDocument, OnRefusal, Place, Redline,
-    WHOLE_TEXT_EVERY,
+    Access, Action, Change, Denial, Document, ExternalId, NewDocument, OnRefusal, PendingScan,
+    Place, Redline, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::people::Member;
-use protocol::records::{Check, RecordId, Write};
+use protocol::records::{Check, Collection as _, RecordId, Write};
 use protocol::{TenantId, Time};
 use raft::Group;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,7 @@ use tokio::task::JoinError;
 
 use crate::owner_request::OwnerError;
 
+mod reading;
 mod versions;
 
 use versions::{Manner, Written};
@@ -55,6 +56,8 @@ pub(super) enum Failure {
     Record(#[from] serde_json::Error),
     #[error(transparent)]
     Codec(#[from] CodecError),
+    #[error("blocks cannot be encoded")]
+    Blocks(#[from] std::io::Error),
     #[error("an edit panicked")]
     Panicked(#[from] JoinError),
 }
@@ -125,6 +128,16 @@ impl Decision {
         }
     }
 
+    /// The pages that the decision gives to OCR. They are counted here, once, however often workers read them.
+    pub(super) fn scanned_pages(&self) -> u64 {
+        let pages = |write: &Write| {
+            let Write::Put { id, content, .. } = write else { return None };
+            (id.collection.as_str() == PendingScan::NAME).then_some(())?;
+            Some(serde_json::from_slice::<PendingScan>(&content.body).ok()?.pages.len() as u64)
+        };
+        self.writes.iter().filter_map(pages).sum()
+    }
+
     /// Adds a check that fails alike for a missing and for a hidden document.
     fn fail_as_missing(&mut self) {
         self.checks.push((no_record(), Check::Exists));
@@ -191,7 +204,8 @@ pub(super) fn bytes_needed(
         {
             let keeps_whole = (document.version + 1).is_multiple_of(WHOLE_TEXT_EVERY);
             let whole = if keeps_whole { document.text.blob.bytes } else { 0 };
-            *needed.get_or_insert_with(|| change.bytes()) += VERSION_BYTES + whole;
+            *needed.get_or_insert_with(|| change.bytes()) +=
+                VERSION_BYTES + whole + document.blocks().map_or(0, |blocks| blocks.bytes);
         }
     }
     Ok(needed)
@@ -224,6 +238,13 @@ impl Decider<'_> {
             }
             Change::Update { id, if_version, update } => {
                 if let Some(document) = self.require(id, if_version, Action::Edit, &mut decision)? {
+                    let renamed = update
+                        .external_id
+                        .as_ref()
+                        .filter(|&id| document.external_id.as_ref() != Some(id));
+                    let taken =
+                        renamed.map(|id| ExternalId::record(document.collection.as_ref(), id));
+                    decision.checks.extend(taken.map(|record| (record, Check::Absent)));
                     let Written { document, writes, .. } = self.update(document, update).await?;
                     decision.changed.documents.push(document);
                     decision.writes = writes;

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
-use protocol::documents::search::{Encoder, Generations, Match, Tag};
+use protocol::documents::search::{Encoder, Generations, Match, Tag, passages_digest};
 use protocol::documents::{Document, Policy};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
@@ -79,6 +79,7 @@ pub(super) struct Entry {
     pub(super) id: DocumentId,
     pub(super) version: u64,
     pub(super) text: Blob,
+    pub(super) blocks: Option<Blob>,
     tags: Tags,
 }
 
@@ -246,7 +247,13 @@ impl State {
             Some(readers) => self.restricted.insert(key, readers),
             None => self.restricted.remove(&key),
         };
-        let entry = Entry { id, version: document.version, text: document.text.blob, tags };
+        let entry = Entry {
+            id,
+            version: document.version,
+            text: document.text.blob,
+            blocks: document.blocks(),
+            tags,
+        };
         self.entries.insert(key, entry);
     }
 
@@ -368,10 +375,11 @@ impl State {
     }
 
     pub(super) fn found(&self, key: Key, score: f32) -> Option<Match> {
-        self.entries.get(&key).map(|&Entry { id, version, text, .. }| Match {
+        self.entries.get(&key).map(|&Entry { id, version, text, blocks, .. }| Match {
             id,
             version,
             text,
+            blocks,
             score,
             is_audited: false,
         })
@@ -384,11 +392,11 @@ pub(super) fn readers(document: &Document) -> Option<Box<[Tag]>> {
     document.access.is_restricted.then(|| users.collect())
 }
 
-/// The key changes with the text and with the title, because the index has both.
+/// The key changes with the passages and with the title, because the index has both.
 pub(super) fn key_of(document: &Document) -> Key {
     let title = document.title.as_deref().unwrap_or_default();
     let name = [&document.id.0.to_be_bytes(), title.as_bytes()].concat();
-    Digest::keyed_blake3(&document.text.blob.digest.0, name).prefix()
+    Digest::keyed_blake3(&passages_digest(document.text.blob, document.blocks()).0, name).prefix()
 }
 
 /// The key of the set of tags changes with the metadata and with the collection.

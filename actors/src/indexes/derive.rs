@@ -11,12 +11,13 @@ use protocol::derived::{Results, Task, Work};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::versions::ProtocolRange;
 use protocol::{Refusal, TenantId};
-use raft::Group;
+use raft::{Group, boxed};
 
-use super::corpus::{Corpus, State, Target};
+use super::corpus::{Corpus, Entry, State, Target};
 use super::{IndexError, Indexes, TURN_WAIT};
 use crate::derived_backlog::Backlog;
 use crate::jobs::size::TASK_TIME;
+use crate::router::Router;
 use crate::token_time::TokenTime;
 
 mod passages;
@@ -181,13 +182,18 @@ impl Indexes {
                 .await
                 .map_err(|error| error.to_string());
         }
-        let request = OwnerRequest::Derive(Box::new(task));
-        match tokio::time::timeout(TASK_WAIT, self.router.request_local(group.id(), &request)).await
-        {
-            Ok(Ok(OwnerResponse::Derived(results))) => results,
-            Ok(Err(error)) => Err(error.to_string()),
-            Ok(Ok(_)) | Err(_) => Err("no worker has done the task".to_owned()),
-        }
+        offer(&self.router, group, task).await
+    }
+}
+
+/// Offers a task to the workers of a shard that this node owns, and waits for its results.
+#[boxed]
+pub async fn offer(router: &Router, group: &Group, task: Task) -> Results {
+    let request = OwnerRequest::Derive(Box::new(task));
+    match tokio::time::timeout(TASK_WAIT, router.request_local(group.id(), &request)).await {
+        Ok(Ok(OwnerResponse::Derived(results))) => results,
+        Ok(Err(error)) => Err(error.to_string()),
+        Ok(Ok(_)) | Err(_) => Err("no worker has done the task".to_owned()),
     }
 }
 
@@ -218,9 +224,9 @@ fn next_pending(state: &mut State, target: Target, speed: Speed) -> Vec<Pending>
         later.chain(&progress.pending).take(progress.pending.len().min(TURN_DOCUMENTS_MAX))
     {
         let Some(&content) = state.keys.get(&document) else { continue };
-        let text = state.entries[&content].text;
+        let Entry { text, blocks, .. } = state.entries[&content];
         let unstored = progress.unstored.get(&document).cloned().unwrap_or_default();
-        found.push(Pending { document, content, text, unstored });
+        found.push(Pending { document, content, text, blocks, unstored });
         time += speed.of_document(text.bytes);
         bytes += text.bytes as usize;
         if time >= TURN_TIME * speed.slots || bytes >= TURN_BYTES_MAX {

@@ -61,6 +61,7 @@ impl Encoders {
                     .await?;
                 return Ok(vectors.iter().map(|vector| quantise(vector)).collect());
             }
+            Work::Ocr { .. } => return Err(IndexError::Derived("OCR needs no model".to_owned())),
             Work::Titles => self.slots.scan(tenant, Source::Auto, texts.to_vec().into()).await?,
             Work::Verdicts(None) => {
                 self.slots.scan(tenant, Source::Document, texts.to_vec().into()).await?

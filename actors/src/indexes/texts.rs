@@ -15,6 +15,7 @@ use raft::Group;
 use raft::background::compute;
 use rand::seq::SliceRandom as _;
 use search::text::Analysed;
+use structure::Structure;
 use tracing::warn;
 
 use super::corpus::{
@@ -44,6 +45,7 @@ struct Changed {
 struct Content {
     document: Document,
     text: Option<String>,
+    blocks: Option<bytes::Bytes>,
     metadata: Metadata,
 }
 
@@ -225,7 +227,9 @@ impl Changed {
                 None => Metadata::Absent,
             };
             let text = if has_text { None } else { Some(blobs.text(document.text.blob).await?) };
-            Ok(Content { document, text, metadata })
+            let blocks =
+                super::stored_blocks(blobs, document.blocks().filter(|_| !has_text)).await?;
+            Ok(Content { document, text, blocks, metadata })
         };
         super::unless_lost(content.await)
     }
@@ -234,7 +238,7 @@ impl Changed {
 impl Content {
     /// Also returns the bytes that the document adds to the memory until the next commit.
     fn analyse(self) -> Result<(Prepared, usize), serde_json::Error> {
-        let Self { document, text, metadata } = self;
+        let Self { document, text, blocks, metadata } = self;
         let collection = document.collection.as_ref();
         let all = match metadata {
             Metadata::Indexed => None,
@@ -255,7 +259,10 @@ impl Content {
             None => Tags::Indexed(tags_key_of(&document)),
         };
         let title = document.title.as_deref().unwrap_or_default();
-        let new_text = text.map(|text| Analysed::new(title, &text));
+        let new_text = text.map(|text| {
+            let structure = blocks.and_then(|stored| Structure::decode(&stored, &text));
+            Analysed::along(title, &text, structure.as_ref())
+        });
         Ok((Prepared { document, tags, new_tags, new_text }, bytes))
     }
 }

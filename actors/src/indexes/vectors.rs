@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt as _;
 use futures::future::try_join_all;
-use protocol::documents::search::{Generations, Vectors};
+use protocol::documents::search::{Generations, Vectors, passages_digest};
 use protocol::records::Collection as _;
 use raft::Group;
 use tracing::warn;
 
-use super::corpus::{Corpus, SpaceId};
+use super::corpus::{Corpus, Entry, SpaceId};
 use super::{INTERVAL, IndexError, Indexes, TURN_WAIT, unless_lost, vector_file};
 use crate::derived_backlog::Backlog;
 
@@ -123,8 +123,9 @@ impl Indexes {
                 // The document stays pending, so the owner computes lost vectors again.
                 let Some(file) = file else { continue };
                 let key = state.keys.get(&record.document);
-                let Some(&key) = key.filter(|key| state.entries[*key].text.digest == record.text)
-                else {
+                let is_current =
+                    |entry: &Entry| passages_digest(entry.text, entry.blocks) == record.text;
+                let Some(&key) = key.filter(|key| is_current(&state.entries[*key])) else {
                     continue;
                 };
                 space

@@ -23,6 +23,8 @@ pub(super) struct Offers {
     leased: BTreeMap<(TenantId, u32), Leased>,
     next_number: u32,
     attempt: u32,
+    /// The worker that takes tasks at the moment has no Tesseract.
+    pub(super) skips_ocr: bool,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +44,7 @@ struct Leased {
 impl Default for Offers {
     fn default() -> Self {
         let (queued, taken, leased) = Default::default();
-        Self { queued, taken, leased, next_number: 0, attempt: rand::random() }
+        Self { queued, taken, leased, next_number: 0, attempt: rand::random(), skips_ocr: false }
     }
 }
 
@@ -54,6 +56,10 @@ impl Offers {
 
     pub(super) fn is_empty(&self) -> bool {
         self.queued.is_empty() && self.leased.is_empty()
+    }
+
+    pub(super) fn has_ocr(&self) -> bool {
+        self.queued.values().flat_map(|lane| &lane.tasks).any(|(task, _)| task.is_ocr())
     }
 
     /// The tenants with queued tasks.
@@ -77,13 +83,16 @@ impl Offers {
     ) -> Option<(Key, u32)> {
         let has_room = self.running(tenant) < running_max;
         let Some(lane) = self.queued.get_mut(&tenant).filter(|_| has_room) else { return of_job() };
+        // A page takes seconds, so vectors and verdicts do not wait behind the pages of a long scan.
+        let first = lane.tasks.iter().position(|(task, _)| !task.is_ocr());
+        let Some(at) = first.or_else(|| (!self.skips_ocr).then_some(0)) else { return of_job() };
         if std::mem::take(&mut lane.had_turn)
             && let Some(task) = of_job()
         {
             return Some(task);
         }
         lane.had_turn = true;
-        let (task, reply) = lane.tasks.pop_front()?;
+        let (task, reply) = lane.tasks.remove(at)?;
         if lane.tasks.is_empty() {
             self.queued.remove(&tenant);
         }
@@ -167,6 +176,20 @@ mod tests {
         let jobs = [(); 5].map(|()| offers.next(TENANT, 2, || Some((OF_JOB, 1))).unwrap().0.1);
         assert_eq!(jobs, [derived::JOB, OF_JOB.1, derived::JOB, OF_JOB.1, OF_JOB.1]);
         assert_eq!(offers.waiting(TENANT, 2), (0, 0));
+    }
+
+    #[test]
+    fn a_worker_without_tesseract_gets_no_page() {
+        let (mut offers, _results) = offers(0);
+        let (reply, _page) = oneshot::channel();
+        let work =
+            Work::Ocr { file: protocol::jobs::Blob::plain(protocol::Digest::of(""), 0), page: 1 };
+        offers.add(Task { tenant: TENANT, work, texts: Vec::new(), time_us: 1 }, reply);
+        let taken = [true, false].map(|skips_ocr| {
+            offers.skips_ocr = skips_ocr;
+            offers.next(TENANT, 9, || None).is_some()
+        });
+        assert_eq!(taken, [false, true]);
     }
 
     #[test]

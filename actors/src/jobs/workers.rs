@@ -20,6 +20,8 @@ pub(crate) const KIND_LOAD: u16 = 3;
 /// Envelope kind without a payload: the disk of the sender is full. It follows each load report then; earlier
 /// releases ignore it.
 pub(crate) const KIND_DISK_FULL: u16 = 20;
+/// Envelope kind without a payload: the sender has Tesseract. It follows some load reports; earlier releases ignore it.
+pub(crate) const KIND_HAS_OCR: u16 = 31;
 /// Time for which a node counts as full after it has said so.
 const FULL_FOR: Duration = Duration::from_secs(3);
 /// Age at which a load report expires in a small cluster. Its node gets no new tasks then.
@@ -97,6 +99,8 @@ struct Inner {
     backlog: BacklogTable,
     /// When each node last said that its disk is full.
     full: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The last incarnation of each node that has said that it has Tesseract.
+    with_ocr: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl std::fmt::Debug for Workers {
@@ -110,8 +114,8 @@ impl Workers {
     #[must_use]
     pub fn new(me: NodeInstance) -> Self {
         let (transport, backlog) = (OnceLock::new(), BacklogTable::new(me));
-        let (loads, full, map) = Default::default();
-        Self { inner: Arc::new(Inner { me, loads, transport, map, backlog, full }) }
+        let (loads, full, with_ocr, map) = Default::default();
+        Self { inner: Arc::new(Inner { me, loads, transport, map, backlog, full, with_ocr }) }
     }
 
     pub(crate) fn set_transport(&self, transport: Arc<dyn PeerTransport>) {
@@ -159,6 +163,31 @@ impl Workers {
     pub(crate) fn record_full(&self, node: NodeId) {
         let mut full = self.inner.full.lock().unwrap_or_else(|_| std::process::abort());
         full.insert(node, Instant::now());
+    }
+
+    pub(crate) fn record_ocr(&self, worker: NodeInstance) {
+        let mut with_ocr = self.inner.with_ocr.lock().unwrap_or_else(|_| std::process::abort());
+        with_ocr.insert(worker.node, worker.incarnation);
+    }
+
+    /// The slots of each node of this region that had Tesseract at its last report, however old that is.
+    #[must_use]
+    pub fn ocr_slots(&self) -> BTreeMap<NodeId, u32> {
+        let map = self.inner.map.get().and_then(|map| map.borrow().clone());
+        let is_near = self.is_near();
+        let with_ocr = self.inner.with_ocr.lock().unwrap_or_else(|_| std::process::abort()).clone();
+        let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
+        let slots = |(node, incarnation): (NodeId, u64)| {
+            let (_, load, _) = loads.get(&node).filter(|(last, ..)| *last == incarnation)?;
+            let is_member = map.as_ref().is_some_and(|map| map.nodes.contains_key(&node));
+            (is_member && is_near(node)).then_some((node, load.slots.max(1)))
+        };
+        with_ocr.into_iter().filter_map(slots).collect()
+    }
+
+    pub(crate) fn has_ocr(&self, worker: NodeInstance) -> bool {
+        let with_ocr = self.inner.with_ocr.lock().unwrap_or_else(|_| std::process::abort());
+        with_ocr.get(&worker.node) == Some(&worker.incarnation)
     }
 
     /// Whether another node says that its disk is full.

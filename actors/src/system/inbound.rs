@@ -19,7 +19,7 @@ use crate::cache::{KIND_CACHE, ResultCache};
 use crate::derived_backlog::KIND_DERIVED_BACKLOG;
 use crate::erasure::{Erasure, KIND_ERASURE};
 use crate::jobs::backlog::KIND_BACKLOG;
-use crate::jobs::workers::{KIND_DISK_FULL, KIND_LOAD};
+use crate::jobs::workers::{KIND_DISK_FULL, KIND_HAS_OCR, KIND_LOAD};
 use crate::jobs::{WorkerLoad, Workers};
 use crate::key_cache::{KIND_INVALIDATE, KeyCache};
 use crate::models::{KIND_WARM, Models};
@@ -178,10 +178,13 @@ impl Inbound for PeerRequestHandler {
         if envelope.kind == KIND_DISK_FULL {
             return self.workers.record_full(NodeId(from.node));
         }
+        let worker = NodeInstance { node: NodeId(from.node), incarnation: from.incarnation };
+        if envelope.kind == KIND_HAS_OCR {
+            return self.workers.record_ocr(worker);
+        }
         if envelope.kind != KIND_LOAD {
             return;
         }
-        let worker = NodeInstance { node: NodeId(from.node), incarnation: from.incarnation };
         match codec::decode::<WorkerLoad>(&envelope.payload) {
             Ok(load) => {
                 base::clock::record_peer_clock(worker.node, load.wall);

@@ -4,20 +4,27 @@ use std::time::Duration;
 
 use base::grant::Grant;
 use base::metrics::metrics;
-use protocol::derived::{self, Lease, Results, Task};
+use fetch::parsers;
+use formats::ocr::Recognition;
+use protocol::derived::{self, Lease, Results, Task, Work};
+use protocol::jobs::Blob;
 use protocol::peer::OwnerRequest;
 use tracing::{debug, warn};
 
 use super::{CHUNK_TIME, RunningTask, Worker};
+use crate::indexes::unless_lost;
 
 /// A node keeps a failed task for this long, so that it does not take all tasks from the nodes that work.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
+/// A result must fit into a message to the owner.
+const PAGE_BYTES_MAX: usize = 400 << 10;
+
 impl Worker {
     pub(super) fn accept_derived(&self, lease: Lease, task: Task) {
         let key = (lease.tenant, derived::JOB, lease.number);
-        let texts = task.texts.len() as u32;
-        let pace = Duration::from_micros(task.time_us) / texts.max(1);
+        let texts = task.texts.len().max(1) as u32;
+        let pace = Duration::from_micros(task.time_us) / texts;
         let attempt = lease.attempt;
         let held = RunningTask {
             attempt,
@@ -49,6 +56,9 @@ impl Worker {
     /// `None` if the owner has cancelled the task.
     async fn derive(&self, lease: Lease, task: &Task, pace: Duration) -> Option<Results> {
         let key = (lease.tenant, derived::JOB, lease.number);
+        if let Work::Ocr { file, page } = task.work {
+            return Some(self.recognize(Grant::of_derived_work(task), file, page).await);
+        }
         let at_once = (CHUNK_TIME.as_nanos() / pace.as_nanos().max(1)).max(1) as usize;
         let mut results = Vec::new();
         for texts in task.texts.chunks(at_once) {
@@ -62,5 +72,20 @@ impl Worker {
             self.change_held(key, lease.attempt, |held| held.left -= count);
         }
         Some(Ok(results))
+    }
+
+    async fn recognize(&self, grant: Grant, file: Blob, page: u32) -> Results {
+        let tesseract = self.inner.tesseract.clone().ok_or("this node has no Tesseract")?;
+        let file = unless_lost(self.inner.blobs.of(grant.tenant()).get(file).await);
+        let unread = |reason: &str| Recognition::Unread(reason.to_owned());
+        let found = match file.map_err(|error| error.to_string())? {
+            Some(file) => parsers::recognize(grant, tesseract, file, page)
+                .await
+                .map_err(|error| error.to_string())?,
+            None => unread("no replica has the file"),
+        };
+        let json = serde_json::to_vec(&found).ok().filter(|json| json.len() <= PAGE_BYTES_MAX);
+        let json = json.or_else(|| serde_json::to_vec(&unread("OCR finds too many words")).ok());
+        Ok(vec![json.into_iter().flatten().map(u8::cast_signed).collect()])
     }
 }

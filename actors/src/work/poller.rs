@@ -104,6 +104,10 @@ impl TaskPoller {
         if !loads.remove(&inner.me.node).is_some_and(|load| load.works()) {
             return false;
         }
+        // The others may be unable to do the queued tasks.
+        if inner.tesseract.is_some() && inner.workers.ocr_slots().len() <= loads.len() {
+            return true;
+        }
         let others: Vec<WorkerLoad> = loads.into_values().filter(WorkerLoad::works).collect();
         let all = waiting.values().fold(ShardBacklog::default(), |all, more| ShardBacklog {
             tasks: all.tasks + more.tasks,

@@ -5,6 +5,7 @@ mod large;
 mod peers;
 mod public;
 mod redlines;
+mod text;
 
 use std::path::PathBuf;
 
@@ -20,6 +21,8 @@ enum Command {
     Public(public::Plan),
     /// Export random redlines of the DOCX files in a folder, and check them
     Redlines(redlines::Plan),
+    /// Print files as an import reads them, as lines of JSON
+    Text(text::Plan),
     /// Read a Parquet file and a .jsonl.zst that unpack to many MiB, and print the memory
     Large {
         #[arg(long, default_value_t = 1024)]
@@ -36,6 +39,7 @@ fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::Public(plan) => public::run(&plan),
         Command::Redlines(plan) => redlines::run(&plan),
+        Command::Text(plan) => text::run(&plan),
         Command::Large { mib, keep } => large::run(mib, keep),
         Command::ParserWorker => Ok(formats::worker::run()?),
     }

@@ -19,7 +19,8 @@ use crate::table::{line, preamble};
 
 pub(super) async fn run(skep: &Skep, data: &Data) -> Result<()> {
     preamble("ranking: nDCG@10 on Cranfield");
-    let ([texts, queries], client) = (cranfield(&data.cranfield)?, tenant(skep).await?);
+    let [texts, queries] = cranfield(&data.cranfield)?;
+    let client = tenant(skep).await?;
     let mut relevant = vec![BTreeSet::new(); queries.len()];
     for row in std::fs::read_to_string(data.cranfield.join("cranqrel.trec.txt"))?.lines() {
         if let [query, _, document, 1..=4] =

@@ -22,7 +22,8 @@ const QUERIES: usize = 100;
 
 pub(super) async fn run(skep: &mut Skep, data: &Data, sizes: &[usize]) -> Result<()> {
     preamble("vectors: POST /v1/search while another tenant stores documents");
-    let ([abstracts, queries], mut claims) = (cranfield(&data.cranfield)?, Claims::default());
+    let [abstracts, queries] = cranfield(&data.cranfield)?;
+    let mut claims = Claims::default();
     let (client, other, mut encode) =
         (tenant(skep).await?, tenant(skep).await?, data.bare_encoder()?);
     serve_encoder(skep, &data.encoder).await?;

@@ -4,6 +4,7 @@ mod access;
 mod calls;
 mod diff;
 mod export;
+mod files;
 mod import;
 mod put;
 mod replace;
@@ -21,7 +22,7 @@ const FIELDS: &[&str] = &["id", "version", "characters", "collection", "title"];
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Store the texts of files; a file that was imported before gets a new version if it differs
+    /// Store files; a file that was imported before gets a new version if it differs
     Import(import::Import),
     /// All documents
     List {
@@ -80,8 +81,10 @@ pub enum Command {
         #[command(flatten)]
         within: Within,
     },
-    /// Save the changes between two versions as tracked changes for Word, or as a page
+    /// Save the changes between two versions as tracked changes for Word or as a page, Markdown, or the original file
     Export(export::Arguments),
+    #[command(flatten)]
+    Files(files::Command),
     #[command(flatten)]
     Access(access::Command),
     /// Delete a document with all its versions
@@ -166,6 +169,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             output.items(&all, &["document_id", "start", "context"])?;
         }
         Command::Export(arguments) => export::run(&client, arguments, output).await?,
+        Command::Files(command) => Box::pin(files::run(command, &client, output)).await?,
         Command::Access(command) => Box::pin(access::run(command, &client, output)).await?,
         Command::Delete { id } => {
             client.delete_document(&id, None).await?;

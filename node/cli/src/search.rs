@@ -114,7 +114,12 @@ fn lines(answer: &CitedAnswer) -> Vec<String> {
     let mut lines = vec![text];
     for (number, cited) in sources {
         let name = cited.title.as_ref().unwrap_or(&cited.document_id);
-        lines.push(format!("[{number}] {name}, characters {} to {}", cited.start, cited.end));
+        let location = Some(cited.location.to_string()).filter(|it| !it.is_empty());
+        let location = location.map(|it| format!(" ({it})")).unwrap_or_default();
+        lines.push(format!(
+            "[{number}] {name}, characters {} to {}{location}",
+            cited.start, cited.end
+        ));
     }
     lines.extend(answer.unsupported.iter().map(|claim| format!("not supported: {claim}")));
     if answer.withheld > 0 {

@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
 pub mod certificates;
+mod documents;
 mod earlier;
 mod encryption;
 mod environment;
@@ -26,6 +27,7 @@ mod people;
 mod secrets;
 mod tls;
 
+pub use documents::{Answers, Ocr};
 pub use earlier::put_earlier_first;
 pub use encryption::Encryption;
 pub use environment::{
@@ -64,6 +66,7 @@ pub struct Config {
     pub uploads: Uploads,
     pub s3: S3,
     pub audit: Audit,
+    pub ocr: Ocr,
     pub answers: Answers,
     pub fetch: Fetch,
     pub outbox: Outbox,
@@ -127,18 +130,6 @@ pub struct Cache {
     pub memory_mib: u32,
     pub disk_mib: u32,
     pub ttl_s: u32,
-}
-
-/// The language model that writes answers.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Answers {
-    pub endpoint: String,
-    pub model: String,
-    pub key_file: String,
-    pub key: Secret,
-    pub timeout_s: u16,
-    pub prompt_bytes_max: u32,
 }
 
 /// The client port.

@@ -12,6 +12,7 @@ export const METERS = {
   redlines: 'Redlines',
   pages: 'Pages',
   analyses: 'Analyses',
+  ocr_pages: 'Pages read by OCR',
   stored_mib_days: 'Storage, in MiB-days',
 };
 /** @type {Record<string, string>} */

@@ -2,9 +2,10 @@
 import { call, follow, may } from '../api.js';
 import { Bar, Choice, Pending, Wrong, attempt, html, tell } from '../parts.js';
 import { useEffect, useState } from '../vendor.js';
+import { locationOf } from './original.js';
 
 /** @typedef {{ document_id: string, version: number, start: number, end: number }} Place */
-/** @typedef {Place & { title: string | null, text: string, source: number }} Citation */
+/** @typedef {Place & { title: string | null, text: string, source: number, page?: number }} Citation */
 /**
  * @typedef {{ id: string, answer: string, citations: Citation[], unsupported: string[], confidence: number,
  *   answered_by: string, fallback?: string, withheld: number }} Checked
@@ -65,7 +66,7 @@ function Cited({ id, answer, citations, unsupported, confidence, answered_by: wr
     ${fallback && html`<p class="small quiet">Answered without the model: ${fallback}</p>`}
     ${citations.length > 0 && html`<section class="part"><h2>Citations</h2><ol class="citations">${citations.map(
       (citation) => html`<li><span class="number">${numberOf(citation)}</span><div>
-        <a href=${placeOf(citation)}><bdi>${citation.title || citation.document_id}</bdi></a> <span class="small quiet">version ${citation.version}</span>
+        <a href=${placeOf(citation)}><bdi>${citation.title || citation.document_id}</bdi></a> <span class="small quiet">version ${citation.version}${locationOf(citation) && html`, <bdi>${locationOf(citation)}</bdi>`}</span>
         <p dir="auto">${citation.text}</p></div></li>`,
     )}</ol></section>`}
     ${may('documents:write') && html`<${Feedback} id=${id} />`}`;

@@ -1,10 +1,11 @@
-// Finds the structure of a plain text: its parts, blocks and emphasis. Results are ranges of the text in UTF-16 units,
-// so a change or a hit keeps its place in any of them.
+// Lays the blocks of the API over a text with its changes, and finds its parts and emphasis. Results are ranges of the
+// text in UTF-16 units, so a change or a hit keeps its place in any of them.
 
 /** @typedef {{ start: number, end: number }} Span */
 /** @typedef {Span & { tag: 'ins' | 'del' | 'mark', place: number }} Mark `place` numbers the change or hit. */
 /** @typedef {{ range: Span, replacement: string }} Change */
-/** @typedef {Span & { isInCode: boolean }} Part */
+/** @typedef {Span & { kind: string, level?: number, body_start?: number, page?: number, box?: number[] }} Stored A block of the API. */
+/** @typedef {(line: Span) => { stored: Stored, body: number } | undefined} BlockOfLine */
 /** @typedef {'blank' | 'text' | 'heading' | 'item' | 'quote' | 'row' | 'code' | 'caption' | 'rule' | 'syntax'} Kind */
 /** @typedef {Span & { kind: Kind, body: number, level: number, cells?: Span[] }} Block `body` is where its label ends. */
 
@@ -15,14 +16,8 @@ const PART_LINES_MAX = 1_500;
 const CELLS_A_LINE = 4;
 const COLUMNS_MAX = 40;
 const NUMBER_UNITS_MAX = 24;
-const HEADING_UNITS_MAX = 80;
-/** A line of this length that stops in the middle of a sentence was wrapped by its writer. */
-const WRAPPED_UNITS_MIN = 45;
-/** Marks of notes, quotes and brackets may follow the end of a sentence. */
-const AFTER_STOP = /(?: ?\[\^?\w{1,4}\]|[\p{No}\p{Pe}\p{Pf}"'*†])+$/u;
-const FENCE = /^ {0,3}(?:```|~~~)/u;
-const BULLETS = '•◦▪';
-const LABEL = /^( {0,12})([•◦▪‣●○■–*+-]|\p{Nd}{1,3}(?:\.\p{Nd}{1,3}){1,6}\.?|\p{Nd}{1,3}[.)]|\(?(?:[a-z]{1,2}|[ivx]{3,8})\)|\(\d{1,3}\)|\[\d{1,3}\])[ \t]+(?=\S)/u;
+/** The kinds of the API that have another name here. @type {Record<string, Kind>} */
+const KINDS = { paragraph: 'text', margin: 'caption' };
 const INLINE = /(`)[^`\n]{1,500}`|(\*\*|~~)(?=\S)[^*~]{1,500}\2|(?<![\p{L}\p{N}*_])([*_])(?=\S)[^*_\n]{1,500}(?<=\S)\3(?![\p{L}\p{N}])|(\[)[^[\]]{1,200}\](?=\()|(?<=\])()\([^()\s]{1,500}\)/gu;
 /** A link cannot be followed: its words are underlined, and its address is small. @type {Record<string, string>} */
 const TAGS = { '`': 'code', '**': 'strong', '~~': 's', '*': 'em', _: 'em', '[': 'u', '': 'small' };
@@ -73,115 +68,90 @@ export function unitAt(text, characters) {
   return unit;
 }
 
-/** @param {string} text */
-export const looksLikeMarkdown = (text) => /^(?:#{1,6} \S|```|\|? ?:?-{3,}:? ?\|)|\*\*\p{L}/mu.test(text.slice(0, PART_UNITS_MAX));
-
 /** Cuts a text at line ends, and a very long line after a word. @param {string} text */
 export function partsOf(text) {
-  /** @type {Part[]} */
+  /** @type {Span[]} */
   const parts = [];
-  let isInCode = false;
   let end = 0;
   do {
-    const part = { start: end, end, isInCode };
+    const start = end;
     const window = text.slice(end, end + PART_UNITS_MAX);
     const isLast = end + window.length === text.length;
     let length = 0;
     for (let lines = 0; lines < PART_LINES_MAX && length < window.length; lines += 1) {
       const next = window.indexOf('\n', length) + 1 || (isLast ? window.length : 0);
       if (!next) break;
-      if (next - length > 3) {
-        const line = window.slice(length, next);
-        if (FENCE.test(line)) isInCode = !isInCode;
-        lines += Math.floor(line.split(/[\t|]/u).length / CELLS_A_LINE);
-      }
+      if (next - length > 3) lines += Math.floor(window.slice(length, next).split(/[\t|]/u).length / CELLS_A_LINE);
       length = next;
     }
     end += length || window.lastIndexOf(' ') + 1 || window.length - Number(/[\uD800-\uDBFF]$/u.test(window));
-    parts.push({ ...part, end });
+    parts.push({ start, end });
   } while (end < text.length);
   return parts;
 }
 
-/** @param {string} text @param {Part} part @param {boolean} isMarkdown */
-export function blocksOf(text, part, isMarkdown) {
+/**
+ * Finds the block of a line of a merged text: in the new version if the whole line is inserted, and else in the old one.
+ * @param {Mark[]} marks @param {Stored[]} old @param {Stored[]} next @returns {BlockOfLine}
+ */
+export const blockFinder = (marks, old, next) => (line) => {
+  const isNew = marks.some(({ tag, start, end }) => tag === 'ins' && start <= line.start && end >= line.end && end > line.start);
+  const blocks = isNew ? next : old;
+  const foreign = marks.filter(({ tag }) => tag === (isNew ? 'del' : 'ins'));
+  const own = (/** @type {number} */ at) => foreign.reduce((left, { start, end }) => left - Math.max(0, Math.min(at, end) - start), at);
+  const first = own(line.start);
+  let low = 0;
+  for (let high = blocks.length; low < high; ) {
+    const middle = (low + high) >> 1;
+    if (blocks[middle].end > first) high = middle;
+    else low = middle + 1;
+  }
+  const stored = blocks[low];
+  if (!stored || stored.start >= Math.max(own(line.end), first + 1)) return undefined;
+  const body = foreign.reduce((at, { start, end }) => (start < at ? at + end - start : at), stored.body_start ?? 0);
+  return { stored, body: Math.min(line.end, Math.max(line.start, body)) };
+};
+
+/** @param {{ text: string, isMarkdown: boolean, blockOf: BlockOfLine }} content @param {Span} part */
+export function blocksOf({ text, isMarkdown, blockOf }, part) {
   /** @type {Block[]} */
   const blocks = [];
-  let { start, isInCode } = part;
+  let { start } = part;
+  let above;
   for (const whole of text.slice(part.start, part.end).split('\n')) {
     const line = whole.replace(/\r$/u, '');
-    const last = blocks.at(-1);
-    const isFence = isMarkdown && FENCE.test(line);
+    const end = start + line.length;
+    const { stored, body = start } = blockOf({ start, end }) ?? {};
+    const kind = stored && (KINDS[stored.kind] ?? stored.kind);
     /** @type {Block} */
-    const block = { kind: 'text', start, body: start, end: start + line.length, level: 0 };
-    if (isFence) isInCode = !isInCode;
-    // Words after a fence stay in sight as the caption of the code.
-    if (isFence) Object.assign(block, /[^`~\s]/u.test(line) ? { kind: 'caption', body: start + line.search(/[^`~\s]/u) } : { kind: 'syntax' });
-    else if (isMarkdown && isInCode) block.kind = 'code';
-    else Object.assign(block, (isMarkdown && markdownLine(line, start)) || plainLine(line, start, last?.kind === 'row'));
-    if (last && continues(text, last, block, isMarkdown)) last.end = block.end;
+    const block = { kind: kind ?? 'text', start, body, end, level: stored?.level ?? 0 };
+    if (kind === 'row') Object.assign(block, rowOf(line, start, isMarkdown));
+    if (!kind) Object.assign(block, lineBetween(line, start, isMarkdown));
+    if (stored && stored === above && kind !== 'row') blocks[blocks.length - 1].end = end;
     else blocks.push(block);
+    above = stored;
     start += whole.length + 1;
   }
-  if (!isMarkdown) findHeadings(text, blocks);
   return blocks;
 }
 
-/** @param {string} line @param {number} start @returns {Partial<Block> | undefined} */
-function markdownLine(line, start) {
-  const [sign, hashes] = /^(#{1,6}) +(?=\S)|^> ?/u.exec(line) ?? [];
-  if (sign) return { kind: hashes ? 'heading' : 'quote', body: start + sign.length, level: hashes?.length ?? 0 };
-  if (/^(?:-{3,}|\*{3,}|={3,})$/u.test(line)) return { kind: 'rule' };
-  if (!line.startsWith('|')) return undefined;
-  if (/^[|: -]+$/u.test(line) && line.includes('-')) return { kind: 'syntax' };
-  return rowOf(line.slice(1).trimEnd().replace(/\|$/u, '').split(/(?<!\\)\|/u), start + 1);
-}
-
-/** @param {string} line @param {number} start @param {boolean} isAfterRow @returns {Partial<Block> | undefined} */
-function plainLine(line, start, isAfterRow) {
-  const cells = line.split('\t');
-  if (isAfterRow && cells.length > 1) return rowOf(cells, start);
+/** A line in no block: a blank one, syntax of Markdown, or one of a preview. @param {string} line @param {number} start @param {boolean} isMarkdown @returns {Partial<Block>} */
+function lineBetween(line, start, isMarkdown) {
   if (!line.trim()) return { kind: 'blank' };
-  const [whole, indent, label] = LABEL.exec(line) ?? [];
-  if (!whole || cells.length > 2) return cells.filter(Boolean).length > 1 ? rowOf(cells, start) : undefined;
-  const depth = /^\(|^[a-z]/u.test(label) ? 2 : Math.max(BULLETS.indexOf(label), label.split(/\.(?=.)/u).length - 1);
-  return { kind: 'item', body: start + whole.length, level: Math.min(4, depth + Math.floor(indent.length / 2)) };
+  if (!isMarkdown || !/^ {0,3}(?:```|~~~)|^[|:=* -]+$/u.test(line)) return {};
+  // Words after a fence stay in sight as the caption of the code.
+  const caption = line.search(/[^`~|:=*\s-]/u);
+  if (caption >= 0) return { kind: 'caption', body: start + caption };
+  return { kind: /^[=*-]+$/u.test(line) ? 'rule' : 'syntax' };
 }
 
-/** @param {string[]} texts @param {number} start @returns {Partial<Block> | undefined} */
-function rowOf(texts, start) {
-  if (texts.length > COLUMNS_MAX) return undefined;
-  let end = start - 1;
-  return { kind: 'row', cells: texts.map((cell) => ({ start: end + 1, end: (end += cell.length + 1) })) };
-}
-
-/** Whether a line belongs to the block before it. @param {string} text @param {Block} last @param {Block} next @param {boolean} isMarkdown */
-function continues(text, last, next, isMarkdown) {
-  if (next.kind === 'code') return last.kind === 'code';
-  if (next.kind !== 'text' || !['text', 'item', 'quote'].includes(last.kind)) return false;
-  if (isMarkdown) return true;
-  const isOpen = last.end - last.body >= WRAPPED_UNITS_MIN && !/[.:;!?]/u.test(text[last.end - 1]);
-  return isOpen && /^ *\p{Ll}/u.test(text.slice(next.start, next.start + 12));
-}
-
-/** A plain text has no styles, so a heading is a short line without punctuation that leads to more. @param {string} text @param {Block[]} all */
-function findHeadings(text, all) {
-  const blocks = all.filter(({ kind }) => kind !== 'blank');
-  const isShort = blocks.map(({ kind, start, body, end }) => {
-    const words = kind !== 'row' && end - body <= HEADING_UNITS_MAX ? text.slice(body, end).trim().replace(AFTER_STOP, '') : '';
-    // After the title, a line with a colon is more often a caption or a field of a form.
-    return /^[\p{Lu}\p{Lo}§].*[^.,:;!?…。؟]$/u.test(words) && (start === 0 || !words.includes(':'));
-  });
-  const isLeading = blocks.map((block, i) => {
-    const next = blocks[i + 1];
-    if (!isShort[i] || !next) return false;
-    if (block.kind === 'text') return block.start === 0 || next.kind !== 'text' || !isShort[i + 1];
-    const isListed = isShort[i - 1] && blocks[i - 1].kind === 'item' && blocks[i - 1].level === block.level;
-    const isNumbered = /^\p{Nd}/u.test(text[block.start]);
-    return isNumbered && !isListed && (next.kind !== 'item' || next.level > block.level);
-  });
-  for (const [i, block] of blocks.entries())
-    if (isLeading[i]) Object.assign(block, { kind: 'heading', body: block.start, level: block.start ? block.level + 2 : 1 });
+/** A change may add or remove cells, so they come from the merged line. @param {string} line @param {number} start @param {boolean} isMarkdown @returns {Partial<Block>} */
+function rowOf(line, start, isMarkdown) {
+  const hasBars = isMarkdown && line.startsWith('|');
+  const texts = hasBars ? line.slice(1).trimEnd().replace(/\|$/u, '').split(/(?<!\\)\|/u) : line.split('\t');
+  if (texts.length > COLUMNS_MAX) return { kind: 'text' };
+  let end = hasBars ? start : start - 1;
+  return { cells: texts.map((cell) => ({ start: end + 1, end: (end += cell.length + 1) })) };
 }
 
 /** Emphasis and code of Markdown; `sign` is the length of the signs at each end. @param {string} text @param {Span} span */

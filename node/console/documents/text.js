@@ -3,8 +3,8 @@ import { Choice, html, n, some } from '../parts.js';
 import { useLayoutEffect, useMemo, useRef, useState } from '../vendor.js';
 import { blocksOf, inlinesOf, partsOf } from './blocks.js';
 
-/** @import { Block, Mark, Part, Span } from './blocks.js' */
-/** @typedef {{ text: string, marks: Mark[], isMarkdown: boolean }} Content */
+/** @import { Block, BlockOfLine, Mark, Span } from './blocks.js' */
+/** @typedef {{ text: string, marks: Mark[], isMarkdown: boolean, blockOf: BlockOfLine }} Content */
 
 /** A change of these signs alone would be invisible in the formatted text. */
 const SIGNS = /^[\s|*_`#>~:=+-]+$/u;
@@ -90,16 +90,16 @@ function tableOf(content, rows) {
   return html`<div class="wide" tabindex="0" dir="auto"><table><tbody>${rows.map(line)}</tbody></table></div>`;
 }
 
-/** @param {Content} content @param {Part} part */
+/** @param {Content} content @param {Span} part */
 function formatted(content, part) {
-  const blocks = blocksOf(content.text, part, content.isMarkdown);
+  const blocks = blocksOf(content, part);
   const firstHeading = blocks.find(({ kind }) => kind === 'heading');
   /** Neighbouring rows are one table, and neighbouring items one list. @type {Block[][]} */
   const groups = [];
   for (const block of blocks) {
     const group = groups.at(-1);
     const kind = group?.[0].kind;
-    const isRuler = block.kind === 'syntax' && content.text[block.start] === '|';
+    const isRuler = block.kind === 'syntax' && content.text.slice(block.start, block.end).includes('|');
     if (kind === 'row' ? block.kind === kind || isRuler : kind === 'item' && block.kind === kind) group?.push(block);
     else groups.push([block]);
   }
@@ -110,13 +110,17 @@ function formatted(content, part) {
   });
 }
 
-/** The text, with the steps between its changes and its parts. `children` stand first in its toolbar. @param {{ content: Content, children: unknown }} props */
-export function Text({ content, children }) {
+/**
+ * The text, with the steps between its changes and its parts. `children` stand first in its toolbar, and `pages` are another look.
+ * @param {{ content: Content, pages?: unknown, children: unknown }} props
+ */
+export function Text({ content, pages, children }) {
   const { text, marks } = content;
   const reader = useRef();
-  const [look, setLook] = useState('formatted');
+  const [chosen, setLook] = useState('page');
+  const look = chosen === 'page' && !pages ? 'formatted' : chosen;
   const [moved, setMoved] = useState(null);
-  /** @type {Part[]} */
+  /** @type {Span[]} */
   const parts = useMemo(() => partsOf(text), [text]);
   const at = (/** @type {number} */ place) => {
     const start = marks.find((mark) => mark.place === place)?.start ?? 0;
@@ -145,13 +149,13 @@ export function Text({ content, children }) {
       ${changes > 0 && html`<span class="row"><span role="status">${position.place < 0 || changes === 1 ? some(changes, 'change') : `Change ${n(position.place + 1)} of ${n(changes)}`}</span>
         <button type="button" class="link" onClick=${step(position.place < 0 ? 0 : -1)}>Previous</button>
         <button type="button" class="link" onClick=${step(1)}>Next</button></span>`}
-      <span class="push"><${Choice} label="Look of the text" options=${LOOKS} value=${look} pick=${setLook} /></span>
-    ${parts.length > 1 && html`<label class="row parts"><span>Part ${n(position.part + 1)} of ${n(parts.length)}</span>
+      <span class="push"><${Choice} label="Look of the text" options=${pages ? [['page', 'Page'], ...LOOKS] : LOOKS} value=${look} pick=${setLook} /></span>
+    ${look !== 'page' && parts.length > 1 && html`<label class="row parts"><span>Part ${n(position.part + 1)} of ${n(parts.length)}</span>
       <input type="range" min="0" max=${parts.length - 1} value=${position.part}
         onChange=${(/** @type {{ target: HTMLInputElement }} */ { target }) => turn(Number(target.value))} /></label>`}</div>
     <article key=${`${look} ${part.start}`} class=${`reader ${content.isMarkdown ? 'markdown' : ''} ${look}`} aria-label="Text" ref=${reader}>
-      ${text ? nodes : html`<p class="quiet">This version has no text.</p>`}</article>
-    ${position.part + 1 < parts.length && html`<p class="pages">
+      ${look === 'page' ? pages : text ? nodes : html`<p class="quiet">This version has no text.</p>`}</article>
+    ${look !== 'page' && position.part + 1 < parts.length && html`<p class="pages">
       <button type="button" class="button" onClick=${() => turn(position.part + 1)}>Read on in part ${n(position.part + 2)}</button></p>`}`;
 }
 

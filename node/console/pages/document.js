@@ -1,7 +1,8 @@
 // One document. `#/documents/ID` is its current text, `…/3` shows what version 3 changed, `…/1-3` the redline between two
 // versions, and `…/3/START/END` marks a place, counted in characters.
 import { call, may, request } from '../api.js';
-import { looksLikeMarkdown, merge, readable, unitAt } from '../documents/blocks.js';
+import { blockFinder, merge, readable, unitAt } from '../documents/blocks.js';
+import { Pages } from '../documents/original.js';
 import { Redline, Remark, remarkOf } from '../documents/redline.js';
 import { Text } from '../documents/text.js';
 import { Field, Head, Loaded, Select, ask, attempt, bytes, download, html, some, tell, useData, when } from '../parts.js';
@@ -9,17 +10,18 @@ import { mayDelete, mayOn, share } from '../people/access.js';
 import { withUpload } from '../upload.js';
 import { useEffect, useMemo, useRef, useState } from '../vendor.js';
 
-/** @import { Change, Span } from '../documents/blocks.js' */
+/** @import { Change, Span, Stored as Block } from '../documents/blocks.js' */
 /** @typedef {{ part: string, reason: string }} Unread */
 /**
  * @typedef {{ id: string, title: string | null, version: number, characters: number, collection: string | null, updated_at: string,
- *   file?: { name: string | null, bytes: number, version: number }, note?: string, unread?: Unread[],
+ *   file?: { name: string | null, bytes: number, version: number }, note?: string, unread?: Unread[], ocr?: string,
  *   restricted?: boolean, my_role?: string }} Stored
  */
 /** @typedef {{ version: number, author: string, author_name?: string, comment?: string, created_at: string }} Version */
 /** @typedef {{ from: number, to: number, place?: Span }} View Equal versions show the text without changes. */
 
 const VERSIONS_MAX = 1_000;
+const OCR_POLL_MS = 5_000;
 
 /** The view that the address names, if any. @returns {View | undefined} */
 function viewOfAddress() {
@@ -30,10 +32,22 @@ function viewOfAddress() {
 }
 
 /** The notes of the server's reader on a file. @param {Stored} stored */
-export const notesOf = ({ note, unread = [] }) => [
+export const notesOf = ({ note, ocr, unread = [] }) => [
   ...(note?.split('\n') ?? []),
-  ...unread.map(({ part, reason }) => `not read: ${part}: ${reason}`),
+  ...(ocr === 'pending' ? ['OCR is reading the scanned pages. The document then gets another version.'] : unread.map(({ part, reason }) => `not read: ${part}: ${reason}`)),
 ];
+
+/** All blocks of a version. @param {string} id @param {number} version @param {AbortSignal} abort */
+async function layoutOf(id, version, abort) {
+  /** @type {Block[]} */
+  let blocks = [];
+  let found = { next_start: 0, markdown: false, has_pages: false, blocks };
+  while (found.next_start !== null) {
+    found = await call('documentBlocks', { abort, path: { id }, query: { version, unit: 'utf16', start: found.next_start } });
+    blocks = blocks.concat(found.blocks);
+  }
+  return { ...found, blocks };
+}
 
 /** @param {{ id: string }} props */
 export default function Document({ id }) {
@@ -54,7 +68,12 @@ function Page({ stored, versions, reload }) {
   const [asked, setAsked] = useState(viewOfAddress);
   const [selected, setSelected] = useState(null);
   const [preview, setPreview] = useState();
-  const [notes, setNotes] = useState([]);
+  const [note, setNote] = useState();
+  const notes = notesOf({ ...stored, note });
+  useEffect(() => {
+    const timer = stored.ocr === 'pending' ? setInterval(reload, OCR_POLL_MS) : undefined;
+    return () => clearInterval(timer);
+  }, [stored.ocr]);
   const opener = useRef();
   useEffect(() => {
     const follow = () => setAsked(viewOfAddress());
@@ -94,7 +113,7 @@ function Page({ stored, versions, reload }) {
       done: async (/** @type {FormData} */ form) => {
         const file = /** @type {File} */ (form.get('file'));
         const next = await withUpload(file, (fileId) => write('putDocumentText', { file_id: fileId, ...remarkOf(form) }));
-        setNotes(notesOf(next));
+        setNote(next.note);
         await showNew(next.version);
       },
     });
@@ -135,11 +154,13 @@ function Shown({ stored, view: { from, to, place }, preview, children }) {
   const [last, setLast] = useState();
   const data = useData(
     async (/** @type {AbortSignal} */ abort) => {
-      const [{ text }, diff] = await Promise.all([
+      const [{ text }, diff, old, next] = await Promise.all([
         call('storedDocument', { abort, path, query: { text: true, version: from } }),
         from !== to && call('documentDiff', { abort, path, query: { from, to, unit: 'utf16' } }),
+        layoutOf(stored.id, from, abort),
+        from === to ? undefined : layoutOf(stored.id, to, abort),
       ]);
-      if (!abort.aborted) setLast({ text, from, changes: diff ? readable(text, diff.changes) : undefined, place });
+      if (!abort.aborted) setLast({ text, from, old, next, changes: diff ? readable(text, diff.changes) : undefined, place });
     },
     [from, to, place],
   );
@@ -147,10 +168,14 @@ function Shown({ stored, view: { from, to, place }, preview, children }) {
     if (!last) return undefined;
     const { text, marks } = merge(last.text, (last.from === from && preview) || last.changes || []);
     if (last.place && !preview) marks.push({ tag: 'mark', place: 0, start: unitAt(text, last.place.start), end: unitAt(text, last.place.end) });
-    return { text, marks, isMarkdown: /\.md$/iu.test(stored.title ?? '') || (!stored.file && looksLikeMarkdown(text)) };
+    const blockOf = blockFinder(marks, last.old.blocks, (!preview && last.next?.blocks) || []);
+    return { text, marks, blockOf, isMarkdown: last.old.markdown || Boolean(last.next?.markdown) };
   }, [last, preview]);
+  const mark = last?.old.has_pages && content.marks.find((/** @type {{ tag: string }} */ { tag }) => tag === 'mark');
+  const cited = mark ? last.old.blocks.filter((/** @type {Block} */ { page, start, end }) => page && start < mark.end && end > mark.start) : [];
+  const pages = cited.length > 0 && html`<${Pages} id=${stored.id} version=${last.from} blocks=${cited} />`;
   return html`<${Loaded} data=${{ ...data, value: data.problem ? undefined : content }}>${() => html`
-    <${Text} content=${content}>${children}${last.changes?.length === 0 && html`<span class="quiet">The texts are equal.</span>`}<//>`}<//>`;
+    <${Text} content=${content} pages=${pages}>${children}${last.changes?.length === 0 && html`<span class="quiet">The texts are equal.</span>`}<//>`}<//>`;
 }
 
 /** @typedef {{ versions: Version[], view: View, show: (view: View) => void }} History */
@@ -189,7 +214,7 @@ function Downloads({ stored: { id, file }, versions, view: { from, to }, show })
       const { body: response, headers } = await request('exportDocument', { path: { id }, query, raw: true });
       const name = decodeURIComponent(String(headers.get('content-disposition')).split("filename*=UTF-8''")[1]);
       download(name, await response.blob(), undefined);
-      const isLost = file && file.version <= from && headers.get('skep-formatting') === 'plain';
+      const isLost = /\.docx$/iu.test(file?.name ?? '') && Number(file?.version) <= from && headers.get('skep-formatting') === 'plain';
       setNote(headers.get('skep-note') ?? (isLost && 'formatting of the original is lost'));
       tell(`${name} is downloaded`);
     });
@@ -198,6 +223,7 @@ function Downloads({ stored: { id, file }, versions, view: { from, to }, show })
       ${from > oldest && html` <button type="button" class="link" onClick=${() => show({ from: oldest, to })}>Show all changes</button>`}</p>
     <div class="row"><button type="button" class="button" onClick=${save('docx')}>Word file</button>
       <button type="button" class="button" onClick=${save('html')}>HTML</button>
+      <button type="button" class="button" onClick=${save('markdown')}>Markdown</button>
       ${file && html`<button type="button" class="button" onClick=${save('original')}>Original</button>`}</div>
     ${file && html`<p class="small quiet">The original (${bytes(file.bytes)}) is that of version ${file.version}.</p>`}
     ${note && html`<p class="remarks" role="status">Note on the download: ${note}</p>`}</section>`;

@@ -19,7 +19,8 @@ function List() {
   const page = useData((abort) => call('documents', { abort, query: { order: 'desc', ...query, cursor: from } }), [filter, from]);
   const collections = [...new Set(page.value?.data.map((one) => one.collection))].filter(Boolean).sort();
   const row = (one) => html`<tr key=${one.id}><td><a class="name" href=${`#/documents/${one.id}`}>${one.title || one.id}</a>
-    ${one.restricted && html` <span class="tag">restricted</span>`}</td>
+    ${one.restricted && html` <span class="tag">restricted</span>`}
+    ${one.unread?.length > 0 && html` <span class="tag">${one.ocr === 'pending' ? 'waits for OCR' : 'read in part'}</span>`}</td>
     <td class="wrap" data-label="Collection">${one.collection && html`<button type="button" class="link"
       onClick=${() => setTyped({ ...typed, collection: one.collection })}>${one.collection}</button>`}</td>
     <td data-label="Version" class="num">${n(one.version)}</td>
@@ -50,7 +51,7 @@ function List() {
 const upload = (chosen, uploaded) =>
   ask(
     'Upload documents',
-    html`<${Field} label="Files: text, HTML, PDF, office files, books, mail or tables" name="files" type="file" multiple required />
+    html`<${Field} label="Files: text, HTML, PDF, scans, office files, books, mail or tables" name="files" type="file" multiple required />
       <${Field} label="Collection (optional)" name="collection" maxlength="200" list="collections" defaultValue=${chosen} />`,
     {
       act: 'Upload',

@@ -1,6 +1,7 @@
 // Search in the documents of a tenant. Kind, query and collection are in the address, so a search can be linked.
 import { call, inUnits, may, session } from '../api.js';
 import { Answer, placeOf } from '../documents/answer.js';
+import { locationOf } from '../documents/original.js';
 import { marked } from '../documents/text.js';
 import { Blank, Choice, Head, Loaded, html, some, useData } from '../parts.js';
 import { useState } from '../vendor.js';
@@ -87,7 +88,7 @@ function Passages({ query, collection }) {
   const marksOf = (text) =>
     wordsOf(text).filter((word) => wanted.has(stem(word))).map(({ index, segment }) => ({ tag: 'mark', start: index, end: index + segment.length }));
   const passage = (hit) => html`<article class=${hit.quarantined ? 'quarantined' : ''}><div class="row">
-      <h2><a href=${placeOf(hit)}>${hit.title || hit.document_id}</a></h2><span class="small quiet">version ${hit.version}</span>
+      <h2><a href=${placeOf(hit)}>${hit.title || hit.document_id}</a></h2><span class="small quiet">version ${hit.version}${locationOf(hit) && html`, <bdi>${locationOf(hit)}</bdi>`}</span>
       ${hit.quarantined && html`<span class="tag bad">quarantined</span><span class="small bad">A scan finds an attack here, so answers leave it out.</span>`}</div>
     <p class="passage" dir="auto">${marked(hit.text, marksOf(hit.text), { start: 0, end: hit.text.length })}</p></article>`;
   return html`<${Loaded} data=${found}>${({ data }) => (data.length > 0 ? data.map(passage) : nothing())}<//>`;

@@ -10,11 +10,12 @@ use backup::BackupLocation;
 use base::node_keys::NodeKeys;
 use config::Config;
 use fetch::outbound::{self, Outbound};
+use formats::ocr::{NoTesseract, Tesseract};
 use inference::process::Launch;
 use raft::NodeHost;
 use raft::node::Storage;
 use raft::space::Space;
-use tracing::error;
+use tracing::{error, info, warn};
 
 pub(super) fn storage(config: &Config, data: &Path, space: &Space, keys: &NodeKeys) -> Storage {
     let storage = &config.storage;
@@ -124,4 +125,14 @@ pub(super) fn model_settings(
         slots: slots.settings().slots,
         memory_bytes: u64::from(inference.models_memory_mib) << 20,
     })
+}
+
+/// A node also works without the program for OCR.
+pub(super) fn tesseract(config: &Config) -> Option<Tesseract> {
+    let config::Ocr { program, languages } = &config.ocr;
+    let report = |error: &NoTesseract| match error {
+        NoTesseract::Program(_) => info!(%error, "this node does no OCR"),
+        NoTesseract::Language(_) => warn!(%error, "this node does no OCR"),
+    };
+    (!program.is_empty()).then(|| Tesseract::find(program, languages).inspect_err(report).ok())?
 }

@@ -2,21 +2,26 @@
 //! checked before a command sends the first.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::Unread;
 use client::scan::{Depth, Document};
 use encoding_rs::Encoding;
+use formats::ocr::{Recognitions, Tesseract};
 use formats::process::{Parser, Request, Source};
 use formats::text::{self, TextError};
 use formats::{Format, Item, Options, Origin, ReadError};
+use protocol::documents::TEXT_CHARS_MAX;
 use protocol::{Digest, windows};
 
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::unread::{Report, Strict};
+
+mod paths;
+
+pub use paths::Paths;
 
 /// Largest input that is read into memory.
 const INPUT_BYTES_MAX: u64 = 1 << 30;
@@ -24,8 +29,6 @@ const INPUT_BYTES_MAX: u64 = 1 << 30;
 pub const ID_CHARACTERS_MAX: usize = 200;
 /// Room in the id of a long text for the position of a window.
 const WINDOW_CHARACTERS: usize = 30;
-/// A lock file of Word has 162 bytes, and one of Excel or `PowerPoint` has 165.
-const LOCK_BYTES_MAX: u64 = 165;
 const MISTAKES_SHOWN: usize = 20;
 const HINT: &str = "nothing was sent: correct this, or leave it out with --skip-unreadable";
 
@@ -36,17 +39,6 @@ pub fn depth(text: &str) -> Result<Depth, &'static str> {
         "thorough" => Ok(Depth::Thorough),
         _ => Err("must be fast or thorough"),
     }
-}
-
-/// The files of a command.
-#[derive(Debug, clap::Args)]
-pub struct Paths {
-    /// Text, HTML, PDF, office files, books or mail, `-` for stdin; in JSON, CSV, Parquet and sheets each row is a document
-    #[arg(required = true, value_name = "FILE")]
-    pub files: Vec<PathBuf>,
-    /// Take all files in and below a folder, except names that begin with a dot, lock files of Office and links to folders
-    #[arg(short, long, env = "SKEP_RECURSIVE")]
-    recursive: bool,
 }
 
 /// The documents of a command.
@@ -68,7 +60,13 @@ pub struct Files {
     encoding: Option<&'static Encoding>,
     /// Name files and rows that cannot be read on stderr, and go on with the others
     #[arg(long, env = "SKEP_SKIP_UNREADABLE")]
-    skip_unreadable: bool,
+    pub skip_unreadable: bool,
+    /// Leave scanned pages unread
+    #[arg(long, env = "SKEP_NO_OCR")]
+    pub no_ocr: bool,
+    /// The languages of scans that Tesseract reads on this machine; an import has those of the nodes
+    #[arg(long, env = "SKEP_SCAN_LANGUAGES", value_name = "NAMES", default_value = "eng")]
+    ocr_languages: String,
     #[command(flatten)]
     pub strict: Strict,
 }
@@ -94,6 +92,8 @@ pub struct Read {
     pub row: Option<u64>,
     /// Whether its id is a field of its row, and not its place.
     pub has_own_id: bool,
+    /// Whether its file has scanned pages, which are left to the nodes.
+    pub is_scan: bool,
     /// The file and the line or row.
     place: String,
 }
@@ -144,55 +144,21 @@ pub fn short_id(id: String, characters_max: usize) -> String {
     format!("{}…{end}", &Digest::of(&id).to_string()[..12])
 }
 
-impl Paths {
-    /// All files; those of a folder by name.
-    pub fn expand(&self) -> Result<Vec<PathBuf>, Failure> {
-        let mut files = Vec::new();
-        let mut left = self.files.iter().rev().cloned().collect::<Vec<_>>();
-        while let Some(path) = left.pop() {
-            if !path.is_dir() {
-                files.push(path);
-            } else if self.recursive {
-                left.extend(
-                    entries(&path).map_err(|error| failure(&path, error))?.into_iter().rev(),
-                );
-            } else {
-                return Err(
-                    failure(&path, "is a folder").with_hint("take its files with --recursive")
-                );
-            }
-        }
-        Ok(files)
-    }
-}
-
-/// A link to a folder may form a loop, and a pipe may never end.
-fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    for entry in folder.read_dir()? {
-        let entry = entry?;
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        let path = entry.path();
-        if !is_hidden && (entry.file_type()?.is_dir() || (path.is_file() && !is_lock(&path))) {
-            paths.push(path);
-        }
-    }
-    paths.sort();
-    Ok(paths)
-}
-
-/// Whether Office has made this file beside an open document. The name alone would hide a text from a scan.
-fn is_lock(path: &Path) -> bool {
-    let is_binary = |bytes: Vec<u8>| bytes.contains(&0) && Encoding::for_bom(&bytes).is_none();
-    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"~$"))
-        && path.metadata().is_ok_and(|file| file.len() <= LOCK_BYTES_MAX)
-        && std::fs::read(path).is_ok_and(is_binary)
-}
-
 impl Files {
-    /// A reader of the text that a person sees in the files, for a command that cannot hold all of it in memory.
+    /// A reader for an import, which cannot hold all texts in memory.
     pub fn reader(&self, output: Output) -> Reader<'_> {
-        self.reader_with(Options { all_columns: true, ..Options::default() }, output)
+        let characters_max = self.skip_unreadable.then_some(TEXT_CHARS_MAX);
+        Reader {
+            leaves_scans: true,
+            ..self.reader_with(Options { characters_max, ..Options::of_import() }, output)
+        }
+    }
+
+    /// Whether a node would read a file of characters in the same way, although it has only its name.
+    pub fn needs_no_flags(&self, path: &Path) -> bool {
+        let is_mail = path.extension().is_some_and(|end| end.eq_ignore_ascii_case("eml"));
+        let is_same_format = self.format_of(path) == Format::of_name(&path.to_string_lossy());
+        self.encoding.is_none() && self.column.is_empty() && (is_same_format || is_mail)
     }
 
     /// Whether the name of a file and the flags leave its characters as they are, if they are plain UTF-8.
@@ -239,7 +205,7 @@ impl Files {
         let mut reader = self.reader_with(options.clone(), output);
         let mut documents = Vec::new();
         for path in self.paths.expand()? {
-            reader.read(&path, &mut |read| {
+            reader.read(&path, &path, &mut |read| {
                 documents.push(read);
                 Ok(())
             })?;
@@ -250,9 +216,21 @@ impl Files {
 
     fn reader_with(&self, options: Options, output: Output) -> Reader<'_> {
         let encoding = self.encoding.map(|encoding| encoding.name().to_owned());
-        let options = Options { encoding, columns: self.column.clone(), ..options };
+        let options = Options {
+            encoding,
+            columns: self.column.clone(),
+            ocr: (!self.no_ocr).then(Recognitions::new),
+            ..options
+        };
         let tally = Tally::default();
-        Reader { files: self, options, output, parser: Parser::default(), tally }
+        Reader {
+            files: self,
+            options,
+            output,
+            parser: Parser::default(),
+            leaves_scans: false,
+            tally,
+        }
     }
 
     fn format_of(&self, path: &Path) -> Option<Format> {
@@ -306,6 +284,8 @@ pub struct Reader<'a> {
     options: Options,
     output: Output,
     parser: Parser,
+    /// Scanned pages are not read on this machine.
+    leaves_scans: bool,
     tally: Tally,
 }
 
@@ -314,32 +294,62 @@ pub struct Reader<'a> {
 struct Tally {
     mistakes: Vec<String>,
     has_unread_file: bool,
+    /// Why the last file, or its first row with an error, gave no document.
+    refusal: Option<String>,
     report: Report,
 }
 
 impl Reader<'_> {
-    pub fn read(&mut self, path: &Path, each: Each<'_>) -> Result<Coverage, Failure> {
+    /// Reads the file at `content`, which has the name `path`.
+    pub fn read(
+        &mut self,
+        path: &Path,
+        content: &Path,
+        each: Each<'_>,
+    ) -> Result<Coverage, Failure> {
         let output = self.output;
-        let tally = &mut self.tally;
-        let options = Options { format: self.files.format_of(path), ..self.options.clone() };
+        let mut options = Options { format: self.files.format_of(path), ..self.options.clone() };
         // A path such as /dev/stdin means another file in the parser's process.
-        let real = path.canonicalize().ok().filter(|real| real.is_file() && path != Path::new("-"));
-        let piped = if real.is_some() { Vec::new() } else { bytes(path)? };
+        let real =
+            content.canonicalize().ok().filter(|real| real.is_file() && content != Path::new("-"));
+        let piped = if real.is_some() { Vec::new() } else { bytes(content)? };
         let source = real.as_deref().map_or(Source::Bytes(&piped), Source::Path);
-        tally.report.next_file();
+        self.tally.report.next_file();
+        self.tally.refusal = None;
         let mut is_whole = true;
-        let mut taken = Ok(());
-        let outcome = self.parser.call(Request::Documents(options), source, &mut |item| {
-            match item {
-                Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
-                Item::Document(document) => {
-                    is_whole &= document.error.is_none() && document.unread.is_empty();
-                    taken = tally.add(path, document, output).map_or(Ok(()), &mut *each);
-                }
+        let mut scanned_pages = Vec::new();
+        let outcome = loop {
+            let mut taken = Ok(());
+            let outcome =
+                self.parser.call(Request::Documents(options.clone()), source, &mut |item| {
+                    match item {
+                        Item::Note(note) => output.note(&format!("{}: {note}", name(path))),
+                        Item::Document(document)
+                            if !document.scanned_pages.is_empty()
+                                && (!self.leaves_scans || real.is_none()) =>
+                        {
+                            scanned_pages = document.scanned_pages;
+                        }
+                        Item::Document(document) => {
+                            is_whole &= document.error.is_none() && document.unread.is_empty();
+                            taken = self
+                                .tally
+                                .add(path, document, self.files.strict, output)
+                                .map_or(Ok(()), &mut *each);
+                        }
+                    }
+                    if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                });
+            taken?;
+            if scanned_pages.is_empty() || outcome.is_err() {
+                break outcome;
             }
-            if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        });
-        taken?;
+            let file = if real.is_some() { &bytes(content)? } else { &piped };
+            options.ocr = self.recognize(path, file, std::mem::take(&mut scanned_pages))?;
+        };
+        let tally = &mut self.tally;
+        tally.refusal =
+            outcome.as_ref().err().map(ToString::to_string).or_else(|| tally.refusal.take());
         let coverage = match outcome {
             Ok(()) => Coverage::Whole,
             Err(error @ ReadError::Empty) => {
@@ -347,13 +357,53 @@ impl Reader<'_> {
                 Coverage::Empty
             }
             Err(ReadError::Unavailable(cause)) => return Err(failure(path, cause)),
-            Err(error) => {
-                tally.has_unread_file = true;
-                tally.mistakes.push(format!("{}: {error}", name(path)));
-                Coverage::Partial
-            }
+            Err(error) => self.refuse(path, &error.to_string()),
         };
         Ok(if is_whole { coverage } else { Coverage::Partial })
+    }
+
+    /// Why the last file, or one of its rows, gave no document.
+    pub fn refusal(&mut self) -> Option<String> {
+        self.tally.refusal.take()
+    }
+
+    /// Counts a file that could not be taken out of its archive.
+    pub fn refuse(&mut self, path: &Path, error: &str) -> Coverage {
+        self.tally.has_unread_file = true;
+        self.tally.mistakes.push(format!("{}: {error}", name(path)));
+        self.tally.refusal = Some(error.to_owned());
+        Coverage::Partial
+    }
+
+    /// Reads scanned pages on this machine. `None` if it lacks the program.
+    fn recognize(
+        &mut self,
+        path: &Path,
+        file: &[u8],
+        pages: Vec<u32>,
+    ) -> Result<Option<Recognitions>, Failure> {
+        let tesseract = match Tesseract::find("tesseract", &self.files.ocr_languages) {
+            Ok(tesseract) => tesseract,
+            Err(error) => {
+                self.output.note(&format!(
+                    "{}: no OCR, because {error}; Debian has it as tesseract-ocr",
+                    name(path)
+                ));
+                return Ok(None);
+            }
+        };
+        let bar = self.output.bar(pages.len() as u64, "OCR");
+        let read = |page| {
+            Ok((
+                page,
+                self.parser
+                    .read_page(&tesseract, file, page)
+                    .map_err(|error| failure(path, error))?,
+            ))
+        };
+        let all = bar.wrap_iter(pages.into_iter()).map(read).collect::<Result<_, _>>();
+        bar.finish_and_clear();
+        all.map(Some)
     }
 
     /// Fails if the command must not send the input, which has this number of documents.
@@ -363,7 +413,7 @@ impl Reader<'_> {
     }
 
     fn checked(self, documents: usize) -> Result<Report, Failure> {
-        let Tally { mut mistakes, has_unread_file, mut report } = self.tally;
+        let Tally { mut mistakes, has_unread_file, mut report, .. } = self.tally;
         if self.files.skip_unreadable {
             report.add(mistakes.len());
             mistakes
@@ -384,7 +434,14 @@ impl Reader<'_> {
 
 impl Tally {
     /// `None` for a row with an error.
-    fn add(&mut self, path: &Path, document: formats::Document, output: Output) -> Option<Read> {
+    fn add(
+        &mut self,
+        path: &Path,
+        document: formats::Document,
+        strict: Strict,
+        output: Output,
+    ) -> Option<Read> {
+        let is_scan = !document.scanned_pages.is_empty();
         let formats::Document { row, line, id, label, text, error, unread, origins, .. } = document;
         let place = match (line, row) {
             (Some(line), _) => format!("{}:{line}", path.display()),
@@ -392,18 +449,20 @@ impl Tally {
             (None, None) => name(path).to_string(),
         };
         if let Some(error) = error {
+            self.refusal.get_or_insert_with(|| format!("row {}: {error}", row.unwrap_or(1)));
             self.mistakes.push(format!("{place}: {error}"));
             return None;
         }
         let unread =
             unread.into_iter().map(|formats::Unread { part, reason }| Unread { part, reason });
         let unread: Vec<_> = unread.collect();
-        self.report.print(&place, &unread, output);
+        // Only the nodes know which pages of a scan stay unread.
+        self.report.print(&place, if is_scan && !strict.strict { &[] } else { &unread }, output);
         let room = if windows::units(&text) > 1 { WINDOW_CHARACTERS } else { 0 };
         let id = id.filter(|id| !id.is_empty());
         let has_own_id = id.is_some();
         let id = short_id(id.unwrap_or_else(|| place.clone()), ID_CHARACTERS_MAX - room);
         let document = Document::new(id, text);
-        Some(Read { document, label, unread, origins, row, has_own_id, place })
+        Some(Read { document, label, unread, origins, row, has_own_id, is_scan, place })
     }
 }

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::files::Unread;
+
 /// A document of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StoredDocument {
@@ -24,7 +26,7 @@ pub struct StoredDocument {
     /// The client's own name for the document, unique in its collection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<String>,
-    /// The newest DOCX file from which a version was read.
+    /// The kept file that its text comes from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<DocumentFile>,
     /// The document exists only for users with a grant, for admins and for API keys.
@@ -39,9 +41,15 @@ pub struct StoredDocument {
     /// The guesses with which its file was read. Only in the response to the request with the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// The parts of its file that were left out. Only in the response to the request with the file.
+    /// The parts of its file that were left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unread: Option<Vec<super::files::Unread>>,
+    pub unread: Option<Vec<Unread>>,
+    /// The hash of the file that its text comes from, also if that is not kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_sha256: Option<String>,
+    /// For a file with scanned pages: `pending` until OCR has read them, and then `done`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ocr: Option<String>,
 }
 
 impl StoredDocument {
@@ -54,7 +62,15 @@ impl StoredDocument {
     /// The document as a user reads it, or an API key if there is no user.
     #[must_use]
     pub fn seen_by(user: Option<&Member>, mut document: Document, metadata: Value) -> Self {
+        let reading = document.reading.take();
+        let file = reading
+            .as_ref()
+            .map_or_else(|| document.files.last(), |it| document.file_with(&it.source.sha256));
+        let ocr = reading.as_ref().filter(|it| it.is_pending || it.source.has_ocr);
         Self {
+            file: file.cloned().map(DocumentFile::from),
+            ocr: ocr.map(|it| if it.is_pending { "pending" } else { "done" }.to_owned()),
+            source_sha256: reading.as_ref().map(|it| it.source.sha256.clone()),
             restricted: Some(document.access.is_restricted),
             my_role: Some(document.access.role_of(user).into()),
             id: document.id.to_string(),
@@ -67,10 +83,9 @@ impl StoredDocument {
             created_at: document.created_at.to_string(),
             updated_at: document.updated_at.to_string(),
             external_id: document.external_id,
-            file: document.files.pop().map(DocumentFile::from),
             text: None,
             note: None,
-            unread: None,
+            unread: reading.map(|it| it.source.unread.into_iter().map(Unread::from).collect()),
         }
     }
 }

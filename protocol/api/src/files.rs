@@ -10,3 +10,9 @@ pub struct Unread {
     pub part: String,
     pub reason: String,
 }
+
+impl From<(String, String)> for Unread {
+    fn from((part, reason): (String, String)) -> Self {
+        Self { part, reason }
+    }
+}

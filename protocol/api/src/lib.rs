@@ -9,6 +9,7 @@ pub mod anonymize;
 pub mod audit;
 pub mod backups;
 pub mod billing;
+pub mod blocks;
 pub mod cluster;
 pub mod collections;
 pub mod datasets;

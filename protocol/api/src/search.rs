@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::blocks::Location;
+
 /// One occurrence of a word or phrase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Occurrence {
@@ -16,6 +18,8 @@ pub struct Occurrence {
     pub context_start: usize,
     /// BM25 of the document; 1 in a search within one document.
     pub score: f32,
+    #[serde(flatten)]
+    pub location: Location,
 }
 
 /// A passage of a document. `text` is the document's from `start` to `end`, counted in characters.
@@ -37,6 +41,8 @@ pub struct PassageHit {
     /// Whether a scan finds an attack in the passage. Personal data does not count.
     #[serde(default)]
     pub quarantined: bool,
+    #[serde(flatten)]
+    pub location: Location,
 }
 
 /// A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
@@ -52,6 +58,8 @@ pub struct Citation {
     pub score: f32,
     /// The number by which the answer of a model refers to its passage, as `[1]`.
     pub source: usize,
+    #[serde(flatten)]
+    pub location: Location,
 }
 
 /// The answer to a question.

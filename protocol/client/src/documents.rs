@@ -1,12 +1,15 @@
 //! Documents, redlines and versions. Each write has an Idempotency-Key of its own, so retries are safe.
 
 mod access;
+mod files;
 mod rules;
 mod writes;
 
 pub use access::{NewAccess, NewGrant};
+pub use api::blocks::*;
 pub use api::documents::*;
 use api::records::DeletedRecord;
+pub use files::{Ocr, ReportedFile, WriteOptions};
 pub use protocol::documents::Unit;
 pub use rules::{Choice, RedlineOptions, RuledChange, RuledPlace, RuledRedline, Target};
 use serde::Serialize;

@@ -15,8 +15,10 @@ pub enum ExportFormat {
     Docx,
     /// A page with `ins` and `del`.
     Html,
-    /// The DOCX file of the version `to`, as it was uploaded.
+    /// The file of the version `to`, as it was uploaded.
     Original,
+    /// The text of the version `to`, with its headings and tables.
+    Markdown,
 }
 
 /// The format and the versions of an export.
@@ -51,11 +53,16 @@ impl Client {
             ExportFormat::Docx => "docx",
             ExportFormat::Html => "html",
             ExportFormat::Original => "original",
+            ExportFormat::Markdown => "markdown",
         };
-        let call = Call::get("/v1/documents").segment(id).segment("export").accept("*/*");
+        let call = Call::get("/v1/documents").segment(id).segment("export");
         let call =
             call.query("format", Some(format)).query("from", export.from).query("to", export.to);
-        let mut answer = self.clone().with_timeout(FILES_TIMEOUT).open(call).await?;
+        self.download(call).await
+    }
+
+    pub(crate) async fn download(&self, call: Call) -> Result<Answer<ExportedFile>, ClientError> {
+        let mut answer = self.clone().with_timeout(FILES_TIMEOUT).open(call.accept("*/*")).await?;
         let mut content = BytesMut::new();
         while let Some(chunk) = answer.body.chunk().await? {
             if content.len() + chunk.len() > ANSWER_BYTES_MAX {

@@ -142,12 +142,13 @@ fn commands_of_billing(tenant: TenantId, mut key: NewKey) -> [Command; 9] {
     let tiers = vec![Tier { up_to: Some(3), unit_micros: 4 }];
     let prices =
         Meter::ALL.map(|it| (it, Price { included: 1, limit: Some(2), tiers: tiers.clone() }));
+    let prices = prices.into_iter().filter(|(meter, _)| *meter <= Meter::StoredMibDays);
     let mut plan = BuiltInPlan::Trial.plan();
     plan.pricing = Pricing {
         base_minor: 9,
         high_percent: None,
         urgent_percent: Some(500),
-        prices: prices.into(),
+        prices: prices.collect(),
     };
     let resources = Resources { cpu_us: 3, request_bytes: 4, response_bytes: 5 };
     let tally = Tally { requests: 1, searches: 2, resources };

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, ExternalId, File, Remark, Trail, Unit, UserGrant};
+use super::{Denial, ExternalId, File, Layout, Remark, Scan, Trail, Unit, UserGrant};
 use crate::id::DocumentId;
 use crate::people::Member;
 use crate::records::{RecordId, RecordKey};
@@ -90,6 +90,14 @@ impl Change {
             Place::Range(_) | Place::End => false,
         };
         let is_new = match self {
+            Self::Create(all) if all.iter().any(|new| new.origin.needs_blocks()) => {
+                return ProtocolRange::BLOCKS;
+            }
+            Self::Update { update, .. }
+                if update.origin.needs_blocks() || update.external_id.is_some() =>
+            {
+                return ProtocolRange::BLOCKS;
+            }
             Self::Create(all) | Self::Batch(all) if all.iter().any(|new| new.is_restricted) => {
                 return ProtocolRange::AUDITED_ACCESS;
             }
@@ -163,9 +171,17 @@ pub struct Origin {
     /// The id of the upload from which the text was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload: Option<RecordKey>,
+    #[serde(default)]
+    pub layout: Layout,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<Scan>,
 }
 
 impl Origin {
+    fn needs_blocks(&self) -> bool {
+        self.layout != Layout::Followed || self.scan.is_some()
+    }
+
     fn bytes(&self) -> u64 {
         self.file.as_ref().map_or(0, |file| file.blob.bytes)
     }
@@ -177,6 +193,8 @@ pub struct Update {
     pub title: Option<String>,
     pub metadata: Option<serde_json::Value>,
     pub text: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_id: Option<String>,
     #[serde(default)]
     pub origin: Origin,
 }

@@ -21,6 +21,12 @@ pub const DEFAULT_ENCODER: &str = "encoder";
 /// A model and one of its versions.
 pub type Encoder = (ModelId, u32);
 
+/// Changes with the passages of a text, which are cut along its blocks.
+#[must_use]
+pub fn passages_digest(text: Blob, blocks: Option<Blob>) -> Digest {
+    blocks.map_or(text.digest, |blocks| Digest::keyed_blake3(&text.digest.0, blocks.digest.0))
+}
+
 /// One build of a tenant's vector index.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Generation {
@@ -81,7 +87,7 @@ pub struct Vectors {
     pub document: DocumentId,
     pub generation: u64,
     pub encoder: Encoder,
-    /// The text for which they were computed.
+    /// The [`passages_digest`] of the text for which they were computed.
     pub text: Digest,
     pub blob: Blob,
     /// A long text is embedded in several steps.
@@ -278,6 +284,9 @@ pub struct Match {
     pub id: DocumentId,
     pub version: u64,
     pub text: Blob,
+    /// Those of the text, unless they are inferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocks: Option<Blob>,
     pub score: f32,
     /// The audit must record that the document is shown.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -64,6 +64,7 @@ pub enum Queue {
     Rotations,
     MeterExports,
     Runs,
+    Ocr,
 }
 
 impl Queue {

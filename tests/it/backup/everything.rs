@@ -135,6 +135,7 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
         ("watches", create("POST /v1/watches", watch).await?),
         ("crawl", create("POST /v1/crawls", json!({"url": site.url("/"), "max_pages": 1})).await?),
         ("documents", fill_documents(cluster).await?),
+        ("pages", fill_pages(cluster).await?),
     ]);
     let post = async |target: String| send(cluster, &format!("POST {target}"), json!({})).await;
     job_ends(cluster, &ids["jobs"]).await?;
@@ -288,6 +289,23 @@ async fn fill_documents(cluster: &Cluster) -> Result<String> {
     Ok(id)
 }
 
+/// Stores a PDF and a refused file, and returns the id of the document.
+async fn fill_pages(cluster: &Cluster) -> Result<String> {
+    let pdf = crate::uploads::samples::pdf("The key is blue.", 1);
+    let upload = crate::uploads::upload(&cluster.clients()?, &[("key.pdf", pdf)]).await?;
+    send(
+        cluster,
+        "POST /v1/documents/refused",
+        json!({"files": [{"external_id": "a.pdf", "reason": "damaged"}]}),
+    )
+    .await?;
+    text(
+        &send(cluster, "POST /v1/documents", json!({"file_id": upload.upload_urls[0].file_id}))
+            .await?,
+        "id",
+    )
+}
+
 /// The response of every `GET` that needs a key, and of a search by vectors.
 async fn reads(cluster: &Cluster, ids: &Ids) -> Result<BTreeMap<String, Value>> {
     let url = cluster.url(0);
@@ -322,6 +340,9 @@ async fn reads(cluster: &Cluster, ids: &Ids) -> Result<BTreeMap<String, Value>> 
 }
 
 fn target(path: &str, ids: &Ids) -> Result<String> {
+    if path.ends_with("/pages/{page}") {
+        return Ok(format!("/v1/documents/{}/pages/1", ids["pages"]));
+    }
     let mut segments: Vec<&str> = Vec::new();
     for segment in path.split('/') {
         let kind = match segments.last().copied().unwrap_or_default() {

@@ -124,7 +124,7 @@ impl Route {
         let named = operation.path.replace("{id}", &missing).replace("{name}", "%20");
         let numbered = named.replace("{version}", "999999").replace("{doc_id}", "missing");
         let numbered = numbered.replace("{delivery_id}", "missing").replace("{flag}", "missing");
-        let numbered = numbered.replace("{tenant}", "missing");
+        let numbered = numbered.replace("{tenant}", "missing").replace("{page}", "1");
         let target = numbered.replace("{code}", "missing") + &query;
         let key = match guard {
             Guard::Open | Guard::Init => None,

@@ -16,18 +16,22 @@ use crate::cli::Shell;
 use crate::stage::{account, on_shared_nodes, same, text};
 use crate::uploads::samples::docx;
 
-const IMPORT: &str = "documents import -r docs";
-const PRUNE: &str = "documents import -r docs --prune";
+pub(super) const IMPORT: &str = "documents import -r docs";
+pub(super) const PRUNE: &str = "documents import -r docs --prune";
 
 /// A new tenant, and a working directory with the folder `docs`.
-struct Desk {
+pub(super) struct Desk {
     node: String,
-    key: String,
+    pub(super) key: String,
     folder: TempDir,
 }
 
 impl Desk {
-    async fn new(cluster: &Cluster, overrides: Value, files: &[(&str, &str)]) -> Result<Self> {
+    pub(super) async fn new(
+        cluster: &Cluster,
+        overrides: Value,
+        files: &[(&str, &str)],
+    ) -> Result<Self> {
         let key = account(cluster, "desk", json!({"overrides": overrides})).await?.key;
         let desk = Self { node: cluster.url(1), key, folder: tempfile::tempdir()? };
         std::fs::create_dir(desk.path("docs"))?;
@@ -35,24 +39,24 @@ impl Desk {
         Ok(desk)
     }
 
-    fn shell(&self) -> Shell<'_> {
+    pub(super) fn shell(&self) -> Shell<'_> {
         Shell { node: &self.node, key: &self.key, directory: self.folder.path() }
     }
 
-    fn client(&self) -> Result<Client> {
+    pub(super) fn client(&self) -> Result<Client> {
         Ok(Client::new(vec![self.node.clone()], Credential::key(&self.key))?)
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    fn write(&self, name: &str, content: impl AsRef<[u8]>) -> Result<()> {
+    pub(super) fn write(&self, name: &str, content: impl AsRef<[u8]>) -> Result<()> {
         Ok(std::fs::write(self.path(name), content)?)
     }
 
     /// Compares the external id, the status and the version of each document that a command prints.
-    async fn prints(&self, line: &str, wanted: &[&str]) -> Result<()> {
+    pub(super) async fn prints(&self, line: &str, wanted: &[&str]) -> Result<()> {
         let brief = |it: &Value| {
             format!("{} {} {}", it["external_id"], it["status"], it["version"]).replace('"', "")
         };
@@ -61,7 +65,7 @@ impl Desk {
     }
 
     /// The only value that a command prints.
-    async fn one(&self, line: &str) -> Result<Value> {
+    pub(super) async fn one(&self, line: &str) -> Result<Value> {
         let mut values = self.shell().json(line).await?;
         same(line, values.len(), 1)?;
         values.pop().context("no value")
@@ -238,7 +242,7 @@ async fn export_explains_its_refusals() {
         let rows = [
             (&*export("a.pdf"), 2, "cannot be a .pdf file"),
             (&*export("a.bin --format docx"), 0, "a.bin"),
-            (&*export("a.docx --format original"), 4, "no DOCX file is kept for version 1"),
+            (&*export("a.docx --format original"), 4, "no file is kept for version 1"),
             (&*export("a.docx --to 2"), 4, "the newest version is 1"),
         ];
         desk.shell().says(&rows).await

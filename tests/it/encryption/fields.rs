@@ -53,7 +53,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
             "url": url, "urls": url, "callback_url": url, "webhook_url": url, "issuer": url,
             "email": format!("all.{WORD}@example.com"), "password": format!("a long phrase with {WORD}"),
             "document_id": document, "doc_id": document,
-            "{name}": WORD, "{flag}": WORD, "{doc_id}": WORD, "{version}": "1",
+            "{name}": WORD, "{flag}": WORD, "{doc_id}": WORD, "{version}": "1", "{page}": "1",
             "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1",
         }),
         ids: Vec::new(),

@@ -66,7 +66,7 @@ async fn a_grantee_who_may_not_upload_puts_the_text_of_a_file() {
         desk.write("z.docx", docx("<w:r><w:t>Pay now.</w:t></w:r>"))?;
         desk.write("empty.txt", "")?;
         let rows = [
-            (&*format!("documents put {id} z.docx"), 0, "a DOCX and its formatting are not kept"),
+            (&*format!("documents put {id} z.docx"), 0, "the file and its formatting are not kept"),
             (&*format!("documents put {id} empty.txt"), 8, "empty.txt: "),
         ];
         desk.shell().says(&rows).await?;

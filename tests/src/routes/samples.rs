@@ -40,6 +40,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"text": "The rent is due…"})
         }
         "PATCH /v1/documents/{id}" => json!({"title": "Lease…", "metadata": {"note": "A note…"}}),
+        "POST /v1/documents/refused" => {
+            json!({"files": [{"external_id": "a#.pdf", "reason": "damaged"}]})
+        }
         "POST /v1/documents/batch" => json!({"documents": [{"text": "The rent # is due…"}]}),
         "PUT /v1/documents/{id}/access" => {
             json!({"restricted": false, "grants": [{"user": "web", "role": "viewer"}]})

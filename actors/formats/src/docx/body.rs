@@ -7,6 +7,7 @@ use super::numbering::Numbering;
 use super::styles::{Look, Styles, is_on, value};
 use super::trace::{Kind, Token, Trace};
 use crate::flow::{self, Flow, Position};
+use crate::lines::Lines;
 use crate::ooxml::{Objects, chosen, math};
 use crate::package::Review;
 use crate::symbols::Symbols;
@@ -14,6 +15,9 @@ use crate::xml::Element;
 
 /// Most columns of a table in Word, and so the widest cell.
 const COLUMNS_MAX: usize = 63;
+
+/// A longer cell that spans rows is their content and not their name, so it stands only in the first.
+const REPEATED_BYTES_MAX: usize = 100;
 
 /// The definitions and counters of a document, which all its entries share.
 #[derive(Default)]
@@ -34,6 +38,8 @@ pub(super) struct Body {
 struct Paragraph {
     flow: Flow,
     has_hidden_runs: bool,
+    /// The label of a run-in heading, whose paragraph goes on after its hidden end.
+    label: Option<String>,
     /// The position of its first token in the trace.
     start: Option<usize>,
     /// The tokens of [`Flow::after`].
@@ -43,15 +49,17 @@ struct Paragraph {
 /// The cells of a row while it is read.
 #[derive(Default)]
 struct Cells {
-    texts: Vec<String>,
+    texts: Vec<Lines>,
+    /// The cells of the row above.
+    above: Vec<Lines>,
     /// The positions of the tokens of each cell in the trace.
     tokens: Vec<Range<usize>>,
 }
 
 impl Body {
     /// A line for each paragraph and table row below an element.
-    pub(super) fn lines(&mut self, parent: Element<'_>) -> String {
-        let mut lines = String::new();
+    pub(super) fn lines(&mut self, parent: Element<'_>) -> Lines {
+        let mut lines = Lines::default();
         self.push_blocks(parent, &mut lines);
         lines
     }
@@ -62,8 +70,9 @@ impl Body {
         format!("{}\n", format!("{} {}", note.mark, lines.trim()).trim())
     }
 
-    fn push_blocks(&mut self, parent: Element<'_>, lines: &mut String) {
+    fn push_blocks(&mut self, parent: Element<'_>, lines: &mut Lines) {
         let mut paragraph = Paragraph::default();
+        let mut above = Vec::new();
         for element in parent.children() {
             if element.name() == "p" {
                 self.push_paragraph(element, &mut paragraph, lines);
@@ -74,7 +83,7 @@ impl Body {
             }
             match element.name() {
                 "del" | "moveFrom" => {}
-                "tr" => self.push_row(element, lines),
+                "tr" => self.push_row(element, &mut above, lines),
                 "oMath" => {
                     let line = math::linear(element) + "\n";
                     self.trace.push(Kind::Fixed, element, &line);
@@ -95,22 +104,22 @@ impl Body {
     }
 
     /// Ends a paragraph that waits for a continuation.
-    fn flush(&mut self, paragraph: &mut Paragraph, lines: &mut String) {
-        let Paragraph { flow, after, .. } = std::mem::take(paragraph);
+    fn flush(&mut self, paragraph: &mut Paragraph, lines: &mut Lines) {
+        let Paragraph { flow, after, label, .. } = std::mem::take(paragraph);
         if !flow.is_blank() || !flow.after.is_empty() {
-            self.unmarked.extend(flow.end("", lines));
+            self.unmarked.extend(flow.end(&label.unwrap_or_default(), lines));
             self.trace.tokens.extend(after);
         }
     }
 
-    fn push_row(&mut self, row: Element<'_>, lines: &mut String) {
+    fn push_row(&mut self, row: Element<'_>, above: &mut Vec<Lines>, lines: &mut Lines) {
         let properties = row.child("trPr");
         if properties.is_some_and(is_deleted) {
             return;
         }
         let skipped = properties.and_then(|found| found.child("gridBefore")?.number("val"));
         let start = self.trace.position();
-        let mut cells = Cells::default();
+        let mut cells = Cells { above: std::mem::take(above), ..Cells::default() };
         self.skip_cells(row, skipped.unwrap_or(0).min(COLUMNS_MAX), &mut cells);
         self.push_cells(row, &mut cells);
         flow::push_row(&cells.texts, lines);
@@ -118,10 +127,11 @@ impl Body {
             cells.tokens.into_iter().for_each(|cell| self.trace.flatten(cell));
         }
         self.trace.end_row(start, row, &cells.texts);
+        *above = cells.texts;
     }
 
     fn skip_cells(&mut self, parent: Element<'_>, count: usize, cells: &mut Cells) {
-        cells.texts.resize(cells.texts.len() + count, String::new());
+        cells.texts.resize(cells.texts.len() + count, Lines::default());
         (0..count).for_each(|_| self.trace.push(Kind::CellEnd, parent, "\t"));
     }
 
@@ -135,7 +145,19 @@ impl Body {
             }
             self.skip_cells(parent, covered, cells);
             let start = self.trace.position();
-            cells.texts.push(self.lines(element));
+            let mut text = self.lines(element);
+            let merge = element.child("tcPr").and_then(|found| found.child("vMerge"));
+            let is_merged =
+                merge.is_some_and(|merge| !merge.has("val", "restart")) && text.trim().is_empty();
+            let above = cells
+                .above
+                .get(cells.texts.len())
+                .filter(|above| above.len() <= REPEATED_BYTES_MAX);
+            if let Some(above) = above.filter(|_| is_merged && parent.all("tc").nth(1).is_some()) {
+                self.trace.push(Kind::Fixed, element, above);
+                text = above.clone();
+            }
+            cells.texts.push(text);
             cells.tokens.push(start..self.trace.position());
             self.trace.push(Kind::CellEnd, element, "\t");
             let span =
@@ -149,26 +171,33 @@ impl Body {
         &mut self,
         element: Element<'_>,
         paragraph: &mut Paragraph,
-        lines: &mut String,
+        lines: &mut Lines,
     ) {
         let properties = element.child("pPr");
         let style = properties.and_then(|found| value(found, "pStyle"));
         let look = Look::of_paragraph(properties).over(self.styles.get(style.as_deref()));
         let end = properties.and_then(|found| found.child("rPr"));
-        let is_continued = end.is_some_and(is_deleted)
-            || self.styles.of_run(end).over(look).is_hidden == Some(true);
-        let label = if is_continued { None } else { self.numbering.next(look, style.as_deref()) };
+        let is_deleted = end.is_some_and(is_deleted);
+        let is_continued = is_deleted || self.styles.of_run(end).over(look).is_hidden == Some(true);
         let start = *paragraph.start.get_or_insert_with(|| self.trace.position());
         self.push_runs(element, look, paragraph);
+        // An empty paragraph that only hides its end or ends a section takes no number.
+        let ends_section = properties.is_some_and(|found| found.child("sectPr").is_some());
+        let is_counted =
+            !is_deleted && !((is_continued || ends_section) && paragraph.flow.is_blank());
+        let label = if is_counted { self.numbering.next(look, style.as_deref()) } else { None };
+        if let Some(label) = label.filter(|_| paragraph.label.is_none()) {
+            self.trace.mark(start, Kind::Label, element, &label);
+            paragraph.label = Some(label);
+        }
         if std::mem::take(&mut paragraph.has_hidden_runs) {
             // Other programs read hidden words in their sentence, so the scan gets the paragraph as a whole.
             element.put_back();
         }
         if !is_continued {
-            let Paragraph { flow, after, .. } = std::mem::take(paragraph);
-            let label = label.unwrap_or_default();
-            self.unmarked.extend(flow.end(&label, lines));
-            self.trace.mark(start, Kind::Label, element, &label);
+            let Paragraph { mut flow, after, label, .. } = std::mem::take(paragraph);
+            flow.kind = flow::kind_of_outline(look.outline);
+            self.unmarked.extend(flow.end(&label.unwrap_or_default(), lines));
             self.trace.push(Kind::ParagraphEnd, element, "\n");
             self.trace.tokens.extend(after);
         }

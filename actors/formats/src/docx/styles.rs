@@ -1,4 +1,4 @@
-//! The properties of styles that change the text of a DOCX: numbering, hiding, striking, raising and symbol fonts.
+//! The properties of styles that change the text of a DOCX: headings, numbering, hiding, striking, raising and symbol fonts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -20,6 +20,8 @@ pub(super) struct Look {
     pub(super) font: Option<Font>,
     pub(super) list: Option<u32>,
     pub(super) level: Option<usize>,
+    /// The level of a heading, from 0.
+    pub(super) outline: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +45,15 @@ impl Styles {
         for style in top.all("style") {
             let look =
                 Look::of_run(style.child("rPr")).over(Look::of_paragraph(style.child("pPr")));
+            // Word knows its own headings by their names.
+            let name = value(style, "name").unwrap_or_default().to_lowercase();
+            let level = name
+                .strip_prefix("heading ")
+                .and_then(|level| level.parse::<usize>().ok()?.checked_sub(1));
+            let look = look.over(Look {
+                outline: level.or_else(|| (name == "title").then_some(0)),
+                ..Look::default()
+            });
             let base = value(style, "basedOn");
             declared.extend(style.attribute("styleId").map(|id| (id, Declared { look, base })));
         }
@@ -104,6 +115,7 @@ impl Look {
         Self {
             list: numbering.and_then(|found| found.child("numId")?.number("val")),
             level: numbering.and_then(|found| found.child("ilvl")?.number("val")),
+            outline: properties.and_then(|found| found.child("outlineLvl")?.number("val")),
             ..Self::default()
         }
     }
@@ -118,6 +130,7 @@ impl Look {
             font: self.font.or(base.font),
             list: self.list.or(base.list),
             level: self.level.or(base.level),
+            outline: self.outline.or(base.outline),
         }
     }
 

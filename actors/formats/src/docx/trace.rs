@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use crate::lines::Lines;
 use crate::xml::Element;
 
 /// The pieces of a text in their order, before white space is trimmed and before notation is added.
@@ -90,7 +91,7 @@ impl Trace {
 
     /// Ends the row that began at a position, as [`push_row`](crate::flow::push_row) has written it. Each of its cells
     /// has ended with a token.
-    pub(super) fn end_row(&mut self, start: usize, row: Element<'_>, cells: &[String]) {
+    pub(super) fn end_row(&mut self, start: usize, row: Element<'_>, cells: &[Lines]) {
         self.tokens.truncate(self.position().saturating_sub(1).max(start));
         if cells.len() == 1 {
             return;

@@ -1,6 +1,7 @@
 //! Writes all text of a page as paragraphs, also that of navigation and of elements that a style hides.
 
 use dom_query::NodeRef;
+use structure::Kind;
 
 use super::elements::{children, is_block};
 use super::notation::{is_annotation, is_struck};
@@ -17,9 +18,14 @@ pub(super) enum Reading {
 }
 
 /// The paragraphs of a page. A row of a table is one, with tabs between its cells.
-pub(super) fn paragraphs(root: NodeRef<'_>, reading: Reading) -> Vec<String> {
-    let mut writer =
-        Writer { reading, paragraphs: Vec::new(), text: String::new(), label: String::new() };
+pub(super) fn paragraphs(root: NodeRef<'_>, reading: Reading) -> Vec<(Kind, String)> {
+    let mut writer = Writer {
+        reading,
+        paragraphs: Vec::new(),
+        text: String::new(),
+        label: String::new(),
+        kind: Kind::Paragraph,
+    };
     writer.node(root, false);
     writer.end_paragraph();
     writer.paragraphs
@@ -27,7 +33,8 @@ pub(super) fn paragraphs(root: NodeRef<'_>, reading: Reading) -> Vec<String> {
 
 struct Writer {
     reading: Reading,
-    paragraphs: Vec<String>,
+    paragraphs: Vec<(Kind, String)>,
+    kind: Kind,
     /// The unfinished paragraph.
     text: String,
     /// The numbers of the list items that begin with the next paragraph.
@@ -63,8 +70,11 @@ impl Writer {
             "ol" if self.reading == Reading::Numbered => self.list(node, keeps_spaces),
             name if is_block(name) || stands_apart(name) => {
                 self.end_paragraph();
+                let outer = self.kind;
+                self.kind = kind_of(name).unwrap_or(outer);
                 children(node).for_each(|child| self.node(child, keeps_spaces || name == "pre"));
                 self.end_paragraph();
+                self.kind = outer;
             }
             _ => children(node).for_each(|child| self.node(child, keeps_spaces)),
         }
@@ -88,9 +98,14 @@ impl Writer {
         self.end_paragraph();
         table::captions(node).for_each(|caption| self.node(caption, false));
         let reading = self.reading;
-        let rows = table::rows(node, |cell| paragraphs(cell, reading).join(" ").replace('\n', " "));
+        let rows = table::rows(node, |cell| {
+            let texts: Vec<_> =
+                paragraphs(cell, reading).into_iter().map(|(_, text)| text).collect();
+            texts.join(" ").replace('\n', " ")
+        });
         for cells in rows {
-            self.paragraphs.push(std::mem::take(&mut self.label) + cells.join("\t").trim_end());
+            self.paragraphs
+                .push((Kind::Row, std::mem::take(&mut self.label) + cells.join("\t").trim_end()));
         }
     }
 
@@ -107,9 +122,19 @@ impl Writer {
     fn end_paragraph(&mut self) {
         let text = self.text.trim_ascii_end().trim_start_matches('\n');
         if !text.is_empty() {
-            self.paragraphs.push(std::mem::take(&mut self.label) + text);
+            self.paragraphs.push((self.kind, std::mem::take(&mut self.label) + text));
         }
         self.text.clear();
+    }
+}
+
+fn kind_of(name: &str) -> Option<Kind> {
+    match name.as_bytes() {
+        [b'h', level @ b'1'..=b'6'] => Some(Kind::Heading(level - b'0')),
+        b"li" => Some(Kind::Item(0)),
+        b"blockquote" => Some(Kind::Quote),
+        b"pre" => Some(Kind::Code),
+        _ => None,
     }
 }
 

@@ -4,10 +4,14 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use structure::Kind;
+
 use super::lists::ListStyle;
 use super::styles::{Look, Styles};
 use crate::flow::{self, Flow};
+use crate::lines::Lines;
 use crate::numerals::Counters;
+use crate::slides::{self, Frame};
 use crate::xml::{Child, Element, is_among};
 
 /// Most repetitions of a space, a cell or a row. The file gives only their number, which could be huge.
@@ -58,13 +62,17 @@ impl Body {
     }
 
     /// A line for each paragraph and table row below an element.
-    pub(super) fn lines(&mut self, parent: Element<'_>) -> String {
-        let mut lines = String::new();
-        parent.children().for_each(|child| self.push_block(child, &mut lines));
+    pub(super) fn lines(&mut self, parent: Element<'_>) -> Lines {
+        let mut lines = Lines::default();
+        let mut children: Vec<_> = parent.children().collect();
+        if parent.name() == "page" {
+            children = slides::in_reading_order(children, frame);
+        }
+        children.into_iter().for_each(|child| self.push_block(child, &mut lines));
         lines
     }
 
-    fn push_block(&mut self, element: Element<'_>, lines: &mut String) {
+    fn push_block(&mut self, element: Element<'_>, lines: &mut Lines) {
         match element.name() {
             name if is_among(UNSEEN, name) || element.has("display", "none") => {}
             "p" => self.push_paragraph(element, "", lines),
@@ -76,9 +84,13 @@ impl Body {
                 let counters = self.counters_of(element);
                 self.push_list(element, Nesting { style: None, counters, depth: 0 }, lines);
             }
+            "frame" if element.has("class", "title") => {
+                lines.append(self.lines(element).with_kind(Kind::Heading(2)));
+            }
             "table-row" => self.push_row(element, lines),
             "object" | "object-ole" => {
-                lines.extend(element.attribute("href").and_then(|link| self.objects.remove(&*link)))
+                let object = element.attribute("href").and_then(|link| self.objects.remove(&*link));
+                lines.push_str(&object.unwrap_or_default());
             }
             _ => element.children().for_each(|child| self.push_block(child, lines)),
         }
@@ -110,7 +122,7 @@ impl Body {
         index
     }
 
-    fn push_list(&mut self, list: Element<'_>, mut nesting: Nesting, lines: &mut String) {
+    fn push_list(&mut self, list: Element<'_>, mut nesting: Nesting, lines: &mut Lines) {
         nesting.style =
             list.attribute("style-name").and_then(|name| self.styles.list(&name)).or(nesting.style);
         for item in list.children() {
@@ -156,16 +168,17 @@ impl Body {
         paragraph.content().next().map(|_| label)
     }
 
-    fn push_row(&mut self, row: Element<'_>, lines: &mut String) {
+    fn push_row(&mut self, row: Element<'_>, lines: &mut Lines) {
         let mut cells = Vec::new();
         for cell in row.children() {
             let text = self.lines(cell);
             let count = self.repeats(cell.number("number-columns-repeated"), &text);
             cells.extend(std::iter::repeat_n(text, count));
         }
-        let mut line = String::new();
+        let mut line = Lines::default();
         flow::push_row(&cells, &mut line);
-        lines.push_str(&line.repeat(self.repeats(row.number("number-rows-repeated"), &line)));
+        let count = self.repeats(row.number("number-rows-repeated"), &line);
+        lines.append(std::iter::repeat_n(line, count).collect());
     }
 
     fn repeats(&mut self, wanted: Option<usize>, text: &str) -> usize {
@@ -176,9 +189,11 @@ impl Body {
         more + 1
     }
 
-    fn push_paragraph(&mut self, element: Element<'_>, label: &str, lines: &mut String) {
+    fn push_paragraph(&mut self, element: Element<'_>, label: &str, lines: &mut Lines) {
         let look = self.styles.look(element, Look::default());
         let mut paragraph = Paragraph::default();
+        let level = || element.number("outline-level").unwrap_or(1_usize).saturating_sub(1);
+        paragraph.flow.kind = flow::kind_of_outline((element.name() == "h").then(level));
         self.push_spans(element, look, &mut paragraph);
         if paragraph.has_hidden_spans {
             // Other programs read hidden words in their sentence, so the scan gets the paragraph as a whole.
@@ -239,6 +254,18 @@ impl Body {
             _ => self.push_block(element, &mut paragraph.flow.after),
         }
     }
+}
+
+fn frame(shape: Element<'_>) -> Frame {
+    let length = |name| {
+        let length = shape.attribute(name)?;
+        let (number, unit) = length.split_at_checked(length.len().checked_sub(2)?)?;
+        let units = [("cm", 10.0), ("mm", 1.0), ("in", 25.4), ("pt", 25.4 / 72.0)];
+        Some(number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1)
+    };
+    let area =
+        || Some(Frame::at([length("x")?, length("y")?, length("width")?, length("height")?]));
+    if shape.has("class", "title") { Frame::Title } else { area().unwrap_or(Frame::Unknown) }
 }
 
 impl Paragraph {

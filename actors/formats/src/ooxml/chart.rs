@@ -2,13 +2,14 @@
 
 use super::{Objects, drawing};
 use crate::flow;
+use crate::lines::Lines;
 use crate::xml::Element;
 
 /// Most points that a series may skip. The index of a point is a number in the file, so it could be huge.
 const GAP_MAX: usize = 16;
 
 pub(super) fn lines(top: Element<'_>) -> String {
-    let mut lines = drawing::lines(top, &mut Objects::default());
+    let mut lines = drawing::lines(top, &mut Objects::default()).into_parts().0;
     let mut last_categories = Vec::new();
     for series in outermost(top, "ser") {
         let cells = |names: [&str; 2]| names.iter().find_map(|name| series.child(name)).map(points);
@@ -29,8 +30,11 @@ pub(super) fn lines(top: Element<'_>) -> String {
 }
 
 fn push_row(name: String, values: &[String], lines: &mut String) {
-    let cells: Vec<_> = std::iter::once(name + "\n").chain(values.iter().cloned()).collect();
-    flow::push_row(&cells, lines);
+    let cells: Vec<_> =
+        std::iter::once(name + "\n").chain(values.iter().cloned()).map(Lines::from).collect();
+    let mut row = Lines::default();
+    flow::push_row(&cells, &mut row);
+    lines.push_str(&row);
 }
 
 fn points(data: Element<'_>) -> Vec<String> {

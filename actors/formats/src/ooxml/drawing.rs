@@ -1,8 +1,12 @@
 //! The text of shapes and tables in `DrawingML`, which slides, diagrams and charts are written in.
 
+use structure::Kind;
+
 use super::{Objects, chosen, math};
 use crate::flow::{self, Flow, Position};
+use crate::lines::Lines;
 use crate::numerals::{self, Counters, LEVELS};
+use crate::slides::{self, Frame};
 use crate::symbols::Symbols;
 use crate::xml::Element;
 
@@ -16,21 +20,28 @@ const NOTATIONS: [(&str, &str); 5] = [
 ];
 
 /// A line for each paragraph and table row of the visible shapes below an element.
-pub(crate) fn lines(parent: Element<'_>, objects: &mut Objects) -> String {
-    let mut lines = String::new();
+pub(crate) fn lines(parent: Element<'_>, objects: &mut Objects) -> Lines {
+    let mut lines = Lines::default();
     push_shapes(parent, objects, &mut lines);
     lines
 }
 
-fn push_shapes(parent: Element<'_>, objects: &mut Objects, lines: &mut String) {
+fn push_shapes(parent: Element<'_>, objects: &mut Objects, lines: &mut Lines) {
     let mut counters = Counters::default();
-    for element in parent.children().filter(|element| !is_hidden(*element)) {
+    let mut shown: Vec<_> = parent.children().filter(|element| !is_hidden(*element)).collect();
+    if matches!(parent.name(), "spTree" | "grpSp") {
+        shown = slides::in_reading_order(shown, frame);
+    }
+    for element in shown {
         match element.name() {
             "p" => push_paragraph(element, &mut counters, lines),
             "tr" => {
                 let cells = element.children().filter(|cell| cell.name() == "tc");
                 let cells: Vec<_> = cells.map(|cell| self::lines(cell, objects)).collect();
                 flow::push_row(&cells, lines);
+            }
+            "sp" if matches!(frame(element), Frame::Title) => {
+                lines.append(self::lines(element, objects).with_kind(Kind::Heading(2)));
             }
             "AlternateContent" => {
                 chosen(element).into_iter().for_each(|branch| push_shapes(branch, objects, lines))
@@ -43,12 +54,32 @@ fn push_shapes(parent: Element<'_>, objects: &mut Objects, lines: &mut String) {
     }
 }
 
+fn frame(shape: Element<'_>) -> Frame {
+    let placeholder = shape.children().next().and_then(|first| first.child("nvPr")?.child("ph"));
+    let area = || {
+        let transform =
+            shape.child("xfrm").or_else(|| shape.children().find_map(|it| it.child("xfrm")))?;
+        let [offset, extent] = [transform.child("off")?, transform.child("ext")?];
+        Some(Frame::at([
+            offset.number("x")?,
+            offset.number("y")?,
+            extent.number("cx")?,
+            extent.number("cy")?,
+        ]))
+    };
+    match placeholder.and_then(|found| found.attribute("type")).as_deref() {
+        Some("title" | "ctrTitle") => Frame::Title,
+        Some("dt" | "ftr" | "sldNum") => Frame::Footer,
+        Some(_) | None => area().unwrap_or(Frame::Unknown),
+    }
+}
+
 fn is_hidden(shape: Element<'_>) -> bool {
     let properties = shape.children().next().and_then(|first| first.child("cNvPr"));
     properties.is_some_and(|found| found.has("hidden", "1") || found.has("hidden", "true"))
 }
 
-fn push_paragraph(paragraph: Element<'_>, counters: &mut Counters, lines: &mut String) {
+fn push_paragraph(paragraph: Element<'_>, counters: &mut Counters, lines: &mut Lines) {
     let mut flow = Flow::default();
     push_runs(paragraph, &mut flow);
     if !flow.is_blank() && flow.end(&label(paragraph.child("pPr"), counters), lines).is_some() {

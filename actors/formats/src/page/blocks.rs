@@ -29,6 +29,32 @@ pub enum Kind {
     Table,
 }
 
+impl From<Kind> for structure::Kind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Paragraph => Self::Paragraph,
+            Kind::Heading(level) => Self::Heading(level),
+            Kind::ListItem => Self::Item(0),
+            Kind::Quote => Self::Quote,
+            Kind::Code => Self::Code,
+            Kind::Table => Self::Row,
+        }
+    }
+}
+
+impl From<structure::Kind> for Kind {
+    fn from(kind: structure::Kind) -> Self {
+        match kind {
+            structure::Kind::Paragraph | structure::Kind::Margin => Self::Paragraph,
+            structure::Kind::Heading(level) => Self::Heading(level),
+            structure::Kind::Item(_) => Self::ListItem,
+            structure::Kind::Quote => Self::Quote,
+            structure::Kind::Code => Self::Code,
+            structure::Kind::Row => Self::Table,
+        }
+    }
+}
+
 pub(super) fn of(root: NodeRef<'_>, markdown: bool) -> Vec<Block> {
     let mut writer = Writer { markdown, ..Writer::default() };
     writer.block(root, Kind::Paragraph, "");

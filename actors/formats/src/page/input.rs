@@ -3,8 +3,9 @@
 use std::io::{Cursor, Read as _};
 
 use flate2::read::MultiGzDecoder;
+use structure::Structure;
 
-use super::{Options, Page, decode_declared, of_html, of_partial_text, of_text};
+use super::{Block, Options, Page, decode_declared, of_blocks, of_html, of_text, paragraphs};
 use crate::package::Review;
 use crate::packed::Packing;
 use crate::{Format, Item, ReadError, Unread, html, mail, pdf, text};
@@ -58,6 +59,7 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
         return Err(text::TextError::Format(packing.name()).into());
     }
     let mut text = String::new();
+    let mut blocks = Vec::new();
     let mut unread = Vec::new();
     let as_text = crate::Options {
         format: Some(Format::Text),
@@ -68,7 +70,9 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
         match item {
             Item::Note(note) => unread.extend(Review::unread(note)),
             Item::Document(document) => {
-                text.extend([&document.text, "\n\n"]);
+                if document.error.is_none() {
+                    document.append_to(&mut text, &mut blocks);
+                }
                 unread.extend(document.unread);
                 if let (Some(row), Some(error)) = (document.row, document.error) {
                     unread.push(Unread { part: format!("row {row}"), reason: error.to_string() });
@@ -77,5 +81,11 @@ fn of_file(bytes: &[u8], options: &Options) -> Result<Page, ReadError> {
         }
         Ok(())
     })?;
-    Ok(of_partial_text(text.trim_end(), unread, options))
+    let blocks = if blocks.is_empty() {
+        paragraphs(&text)
+    } else {
+        let parts = Structure::of_file(&text, blocks).parts(&text, options.markdown);
+        parts.into_iter().map(|(kind, text)| Block { kind: kind.into(), text }).collect()
+    };
+    Ok(of_blocks(&text, blocks, unread, options))
 }

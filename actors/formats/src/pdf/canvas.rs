@@ -2,14 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use hayro_font::kurbo::{Affine, Rect};
+use hayro_font::kurbo::{Affine, Line, Rect, Size};
 
 use super::font;
 use super::gaps::Gap;
-use super::lines::{Glyph, Lines};
+use crate::layout::{Baselines, Cover, Drawing, Glyph};
 
 /// Share of a page that pictures must cover for it to count as a scan.
 const SCAN_SHARE: f64 = 0.5;
+/// A scan with fewer letters has only a stamp or a page number as text.
+const STAMP_LETTERS_MAX: usize = 200;
+/// A page without text and with more shapes may have its letters drawn as shapes.
+const ORNAMENT_SHAPES_MAX: usize = 20;
+/// Most lines, and most covers, of a page.
+const SHAPES_MAX: usize = 10_000;
 /// Most glyphs, and most characters, of a replacement text that spells a ligature or a syllable.
 const SPELLING_MAX: usize = 8;
 
@@ -34,16 +40,18 @@ pub(super) struct Run {
 /// The result for one page.
 #[derive(Debug)]
 pub(super) struct Drawn {
-    pub(super) visible: String,
+    pub(super) visible: Drawing,
     pub(super) hidden: String,
     pub(super) gaps: BTreeSet<Gap>,
+    /// Whether its words are in pictures or shapes, so that only OCR can read them.
+    pub(super) is_scanned: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Canvas {
     pub(super) gaps: BTreeSet<Gap>,
-    /// Visible text that follows the lines.
-    pub(super) values: Vec<String>,
+    /// Number of figures so far that are filled or stroked.
+    pub(super) shapes: usize,
     /// Hidden text that follows the hidden lines.
     pub(super) descriptions: Vec<String>,
     /// Number of strings so far that have more than spaces.
@@ -51,16 +59,37 @@ pub(super) struct Canvas {
     /// `None` for content that belongs to no page.
     page: Option<Rect>,
     picture_area: f64,
-    visible: Lines,
-    transparent: Lines,
-    hidden: Lines,
+    visible: Drawing,
+    transparent: Baselines,
+    hidden: Baselines,
     /// The strings since the start of a replacement text.
     replaced: Option<Vec<Run>>,
 }
 
 impl Canvas {
-    pub(super) fn of_page(page: Rect) -> Self {
-        Self { page: Some(page), ..Self::default() }
+    pub(super) fn of_page(page: Rect, size: Size) -> Self {
+        Self {
+            page: Some(page),
+            visible: Drawing { size, ..Drawing::default() },
+            ..Self::default()
+        }
+    }
+
+    /// Adds visible text that follows the lines.
+    pub(super) fn value(&mut self, text: &str) {
+        self.visible.values.extend((!text.is_empty()).then(|| text.to_owned()));
+    }
+
+    pub(super) fn rule(&mut self, line: Line) {
+        self.visible.rules.extend((self.visible.rules.len() < SHAPES_MAX).then_some(line));
+    }
+
+    /// A box over half of the page is a background, below which some programs put a copy of the text.
+    pub(super) fn cover(&mut self, cover: Cover) {
+        let is_small = self.page.is_some_and(|page| cover.area.area() < SCAN_SHARE * page.area());
+        self.visible
+            .covers
+            .extend((is_small && self.visible.covers.len() < SHAPES_MAX).then_some(cover));
     }
 
     pub(super) fn picture(&mut self, transform: Affine) {
@@ -69,7 +98,7 @@ impl Canvas {
         self.gaps.insert(Gap::Picture);
     }
 
-    pub(super) fn write(&mut self, run: Run) {
+    pub(super) fn write(&mut self, mut run: Run) {
         if let Some(replaced) = &mut self.replaced {
             return replaced.push(run);
         }
@@ -82,8 +111,12 @@ impl Canvas {
         };
         match run.look {
             _ if !run.glyphs.iter().any(is_on_page) => self.hidden.add(run.glyphs),
-            Look::Painted => self.visible.add(run.glyphs),
-            Look::Transparent if self.picture_area > 0.0 => self.visible.add(run.glyphs),
+            Look::Painted => {
+                let covers_before = Some(self.visible.covers.len() as u32);
+                run.glyphs.iter_mut().for_each(|glyph| glyph.ink.covers_before = covers_before);
+                self.visible.text.add(run.glyphs);
+            }
+            Look::Transparent if self.picture_area > 0.0 => self.visible.text.add(run.glyphs),
             Look::Transparent => self.transparent.add(run.glyphs),
             Look::Hidden => self.hidden.add(run.glyphs),
         }
@@ -121,23 +154,28 @@ impl Canvas {
     }
 
     pub(super) fn finish(mut self) -> Drawn {
-        let mut visible = vec![self.visible.into_text()];
         let mut hidden = vec![self.hidden.into_text()];
         // Some programs draw the picture after its text, or paint the letters as shapes.
-        let is_text_layer = self.picture_area > 0.0 || visible[0].is_empty();
-        let shown = if is_text_layer { &mut visible } else { &mut hidden };
-        shown.push(self.transparent.into_text());
-        visible.append(&mut self.values);
+        if self.picture_area > 0.0 || self.visible.text.letters() == 0 {
+            self.visible.text.append(self.transparent);
+        } else {
+            hidden.push(self.transparent.into_text());
+        }
         hidden.append(&mut self.descriptions);
-        visible.retain(|text| !text.is_empty());
         hidden.retain(|text| !text.is_empty());
+        let letters = self.visible.text.letters();
+        let mut is_scanned = false;
         if self.page.is_some_and(|page| self.picture_area > SCAN_SHARE * page.area()) {
             self.gaps.remove(&Gap::Picture);
             self.gaps.insert(Gap::Scan);
-        } else if self.page.is_some() && visible.is_empty() {
-            self.gaps.remove(&Gap::Picture);
+            let has_older_ocr = self.visible.text.glyphs().any(|it| it.ink.covers_before.is_none());
+            is_scanned = letters == 0 || letters < STAMP_LETTERS_MAX && !has_older_ocr;
+        } else if self.page.is_some() && letters == 0 && self.visible.values.is_empty() {
+            is_scanned = self.gaps.remove(&Gap::Picture)
+                || self.gaps.contains(&Gap::Glyphs)
+                || self.shapes > ORNAMENT_SHAPES_MAX;
             self.gaps.insert(Gap::NoText);
         }
-        Drawn { visible: visible.join("\n"), hidden: hidden.join("\n"), gaps: self.gaps }
+        Drawn { visible: self.visible, hidden: hidden.join("\n"), gaps: self.gaps, is_scanned }
     }
 }

@@ -13,10 +13,12 @@ use hayro_syntax::object::{self, Array, Dict, Name, Stream};
 use unicode_general_category::{GeneralCategory, get_general_category};
 use unicode_normalization::UnicodeNormalization as _;
 
+use crate::layout::UNKNOWN;
+
 /// Longest text of one glyph. A longer one would let a small file grow without bounds.
 const LETTER_BYTES_MAX: usize = 512;
-/// The text of a glyph without a known meaning.
-pub(super) const UNKNOWN: &str = "\u{fffd}";
+/// Parts of the names of bold fonts, in lower case.
+const BOLD: [&str; 6] = ["bold", "black", "heavy", "demi", "cmbx", "-medi"];
 
 /// The meaning of one code.
 #[derive(Clone, Debug)]
@@ -72,6 +74,7 @@ impl<'a> Fonts<'a> {
 
 pub(super) struct Font<'a> {
     pub(super) glyphs: hayro_font::Font<'a>,
+    pub(super) is_bold: bool,
     dict: Dict<'a>,
     letters: RefCell<HashMap<u32, Letter>>,
     collection: OnceCell<Option<Collection>>,
@@ -80,8 +83,13 @@ pub(super) struct Font<'a> {
 
 impl<'a> Font<'a> {
     fn new(glyphs: hayro_font::Font<'a>, dict: Dict<'a>) -> Rc<Self> {
+        let name = dict
+            .get::<Name<'_>>("BaseFont")
+            .map(|name| name.as_str().to_lowercase())
+            .unwrap_or_default();
         Rc::new(Self {
             glyphs,
+            is_bold: BOLD.iter().any(|part| name.contains(part)),
             dict,
             letters: RefCell::default(),
             collection: OnceCell::new(),

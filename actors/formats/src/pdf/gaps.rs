@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::content::Content;
+use crate::content::{Content, page_names};
 use crate::error::ReadError;
 
 /// A reason why text may be missing. The gravest comes first.
@@ -16,6 +16,8 @@ pub(super) enum Gap {
     Font,
     #[error("some glyphs stand for no known character")]
     Glyphs,
+    #[error("text under a box is left out")]
+    Covered,
     #[error("mostly a picture, which may need OCR")]
     Scan,
     #[error("without text, and may need OCR")]
@@ -26,10 +28,10 @@ pub(super) enum Gap {
 
 /// The numbers of the pages with each gap, in ascending order.
 #[derive(Debug, Default)]
-pub(super) struct Gaps(BTreeMap<Gap, Vec<usize>>);
+pub(super) struct Gaps(BTreeMap<Gap, Vec<u32>>);
 
 impl Gaps {
-    pub(super) fn add(&mut self, page: usize, gaps: BTreeSet<Gap>) {
+    pub(super) fn add(&mut self, page: u32, gaps: BTreeSet<Gap>) {
         for gap in gaps {
             self.0.entry(gap).or_default().push(page);
         }
@@ -37,27 +39,18 @@ impl Gaps {
 
     pub(super) fn report(self, content: &mut Content) {
         for (gap, pages) in self.0 {
-            content.leave_out(name(&pages), gap);
+            content.leave_out(page_names(&pages), gap);
         }
     }
 
     /// The error for a file whose pages have no text.
     pub(super) fn into_error(mut self) -> ReadError {
         match self.0.pop_first() {
-            Some((gap @ (Gap::TooDeep | Gap::Damaged | Gap::Font | Gap::Glyphs), pages)) => {
-                ReadError::OnlyUnread { part: name(&pages), reason: gap.to_string() }
-            }
+            Some((
+                gap @ (Gap::TooDeep | Gap::Damaged | Gap::Font | Gap::Glyphs | Gap::Covered),
+                pages,
+            )) => ReadError::OnlyUnread { part: page_names(&pages), reason: gap.to_string() },
             Some((Gap::Scan | Gap::NoText | Gap::Picture, _)) | None => ReadError::OnlyImages,
         }
     }
-}
-
-/// A name such as `page 2` or `pages 1-3, 7`.
-fn name(pages: &[usize]) -> String {
-    let range = |run: &[usize]| match run {
-        [first, .., last] => format!("{first}-{last}"),
-        _ => run.iter().map(usize::to_string).collect(),
-    };
-    let ranges: Vec<_> = pages.chunk_by(|page, next| page + 1 == *next).map(range).collect();
-    format!("{} {}", if pages.len() == 1 { "page" } else { "pages" }, ranges.join(", "))
 }

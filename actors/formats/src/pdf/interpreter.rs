@@ -1,20 +1,21 @@
-//! Runs the operators of a page that draw text and pictures. It decodes neither images nor the outlines of glyphs.
+//! Runs the operators of a page that draw text, lines and pictures. It decodes neither images nor the outlines of glyphs.
 //!
 //! A "form" here is a form `XObject`: content that a page draws with `Do`, or the appearance of an annotation.
 
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use hayro_font::kurbo::{Affine, Rect};
+use hayro_font::kurbo::{Affine, Rect, Size};
 use hayro_syntax::content::{Instruction, UntypedIter};
 use hayro_syntax::object::{self, Array, Dict, Name, Object, ObjectIdentifier, Stream};
 use hayro_syntax::page::{Page, Resources};
 
-use super::canvas::{Canvas, Drawn, Look, Run};
+use super::canvas::{Canvas, Look, Run};
 use super::font::Fonts;
 use super::gaps::Gap;
 use super::layers::{Layers, references};
 use super::pen::Pen;
+use super::shapes::{self, Paint, Path};
 use super::{fields, streams, strings};
 use crate::error::ReadError;
 
@@ -42,9 +43,14 @@ impl Shared<'_> {
 }
 
 /// Draws a page and its annotations.
-pub(super) fn page<'a>(page: &Page<'a>, shared: &mut Shared<'a>) -> Result<Drawn, ReadError> {
-    let frame = rectangle(page.media_box());
-    let mut interpreter = Interpreter::new(Canvas::of_page(frame), shared);
+pub(super) fn page<'a>(page: &Page<'a>, shared: &mut Shared<'a>) -> Result<Canvas, ReadError> {
+    let shown = Affine::new(page.initial_transform(false).as_coeffs());
+    let frame = shown.transform_rect_bbox(rectangle(page.media_box()));
+    let (width, height) = page.render_dimensions();
+    let size = Size::new(width.into(), height.into());
+    let mut interpreter = Interpreter::new(Canvas::of_page(frame, size), shared);
+    let mut pen = Pen::default();
+    pen.transform = shown;
     let mut content = Vec::new();
     for id in references(page.raw(), "Contents") {
         match page.xref().get::<Stream<'_>>(id.into()) {
@@ -53,19 +59,22 @@ pub(super) fn page<'a>(page: &Page<'a>, shared: &mut Shared<'a>) -> Result<Drawn
         }
     }
     content.extend(END.as_bytes());
-    interpreter.run(&content, page.resources(), Pen::default())?;
+    interpreter.run(&content, page.resources(), pen)?;
     let annotations = page.raw().get::<Array<'a>>("Annots").unwrap_or_default();
     for annotation in annotations.iter::<Object<'a>>().filter_map(Object::into_dict) {
-        interpreter.annotation(&annotation, page.resources())?;
+        interpreter.annotation(&annotation, page.resources(), shown)?;
     }
-    Ok(interpreter.canvas.finish())
+    Ok(interpreter.canvas)
 }
 
 /// Draws content that no page has drawn.
-pub(super) fn unused<'a>(stream: &Stream<'a>, shared: &mut Shared<'a>) -> Result<Drawn, ReadError> {
+pub(super) fn unused<'a>(
+    stream: &Stream<'a>,
+    shared: &mut Shared<'a>,
+) -> Result<Canvas, ReadError> {
     let mut interpreter = Interpreter::new(Canvas::default(), shared);
     interpreter.form(stream, &Resources::new(Dict::empty()), Pen::default())?;
-    Ok(interpreter.canvas.finish())
+    Ok(interpreter.canvas)
 }
 
 fn rectangle(corners: object::Rect) -> Rect {
@@ -76,6 +85,7 @@ struct Form<'a> {
     content: Vec<u8>,
     resources: Option<Resources<'a>>,
     transform: Affine,
+    bounds: Option<Rect>,
 }
 
 /// The effects of a marked piece of content, which end with it.
@@ -118,13 +128,14 @@ impl<'s, 'a> Interpreter<'s, 'a> {
         let mut saved = Vec::new();
         let mut marks = Vec::new();
         let mut numbers = Vec::new();
+        let mut path = Path::default();
         let mut gap = Some(Gap::Damaged);
         while let Some(instruction) = instructions.next() {
             let operator: &[u8] = instruction.operator;
             gap = (operator != END.as_bytes()).then_some(Gap::Damaged);
+            numbers.clear();
+            numbers.extend(instruction.operands().filter_map(number));
             if matches!(operator, b"cm" | b"BT" | b"'" | b"\"" | [b'T', _]) {
-                numbers.clear();
-                numbers.extend(instruction.operands().filter_map(number));
                 pen.apply(operator, &numbers);
             }
             match operator {
@@ -140,7 +151,20 @@ impl<'s, 'a> Interpreter<'s, 'a> {
                     let font = name(&instruction).and_then(|name| resources.get_font(name));
                     pen.font = font.and_then(|font| self.shared.fonts.get(&font));
                 }
-                b"gs" => self.set_font(&instruction, resources, &mut pen),
+                b"m" | b"l" | b"c" | b"v" | b"y" | b"re" | b"h" | b"W" | b"W*" => {
+                    path.extend(operator, &numbers, pen.transform)
+                }
+                b"S" | b"s" | b"f" | b"F" | b"f*" | b"B" | b"B*" | b"b" | b"b*" | b"n" => {
+                    path.end(
+                        operator,
+                        &mut pen.paint,
+                        (!self.is_hidden).then_some(&mut self.canvas),
+                    );
+                }
+                b"g" | b"rg" | b"k" | b"sc" | b"scn" => {
+                    pen.paint.set_colour(operator, &numbers, name(&instruction).is_some())
+                }
+                b"gs" => self.set_state(&instruction, resources, &mut pen),
                 b"Tj" | b"TJ" | b"'" | b"\"" => self.write(&instruction, &mut pen),
                 b"BI" => self.canvas.picture(pen.transform),
                 b"Do" => self.draw(&instruction, resources, &pen)?,
@@ -175,14 +199,15 @@ impl<'s, 'a> Interpreter<'s, 'a> {
         self.canvas.write(run);
     }
 
-    /// Takes the font of a named graphics state, if it has one.
-    fn set_font(
+    /// Applies a named graphics state, which may have a font.
+    fn set_state(
         &mut self,
         instruction: &Instruction<'_, '_>,
         resources: &Resources<'a>,
         pen: &mut Pen<'a>,
     ) {
         let state = name(instruction).and_then(|name| resources.get_ext_g_state(name));
+        state.iter().for_each(|state| pen.paint.set_state(state));
         if let Some(font) = state.and_then(|state| state.get::<Array<'a>>("Font")) {
             let mut items = font.flex_iter();
             pen.font = items.next::<Dict<'a>>().and_then(|font| self.shared.fonts.get(&font));
@@ -251,6 +276,7 @@ impl<'s, 'a> Interpreter<'s, 'a> {
         self.is_hidden |= self.shared.layers.hides(stream.dict(), b"OC");
         self.open.push(id);
         pen.transform *= form.transform;
+        pen.paint.enter_form(form.bounds.map(|bounds| pen.transform.transform_rect_bbox(bounds)));
         self.run(&form.content, form.resources.as_ref().unwrap_or(outer), pen)?;
         self.open.pop();
         self.is_hidden = was_hidden;
@@ -267,7 +293,8 @@ impl<'s, 'a> Interpreter<'s, 'a> {
         content.extend(END.as_bytes());
         let resources = stream.dict().get("Resources").map(Resources::new);
         let transform = stream.dict().get("Matrix").map_or(Affine::IDENTITY, Affine::new);
-        let form = Rc::new(Form { content, resources, transform });
+        let bounds = stream.dict().get("BBox").map(rectangle);
+        let form = Rc::new(Form { content, resources, transform, bounds });
         self.forms.insert(stream.obj_id(), Rc::clone(&form));
         Ok(form)
     }
@@ -276,28 +303,32 @@ impl<'s, 'a> Interpreter<'s, 'a> {
         &mut self,
         annotation: &Dict<'a>,
         resources: &Resources<'a>,
+        shown: Affine,
     ) -> Result<(), ReadError> {
         if !fields::is_on_screen(annotation) || self.shared.layers.hides(annotation, b"OC") {
             return Ok(());
         }
         if let Some(tick_box) = fields::tick_box(annotation) {
-            self.canvas.values.push(tick_box);
+            self.canvas.value(&tick_box);
             return Ok(());
         }
+        shapes::strikes(annotation, shown).into_iter().for_each(|line| self.canvas.rule(line));
         let strings_before = self.canvas.strings;
         if let Some(appearance) = fields::appearance(annotation) {
-            let corner =
-                |dict: &Dict<'_>, key| dict.get(key).map(rectangle).unwrap_or_default().origin();
+            let area = |dict: &Dict<'_>, key| dict.get(key).map(rectangle).unwrap_or_default();
             let mut pen = Pen::default();
+            let matrix = appearance.dict().get("Matrix").map_or(Affine::IDENTITY, Affine::new);
+            let bounds = matrix.transform_rect_bbox(area(appearance.dict(), "BBox"));
             pen.transform =
-                Affine::translate(corner(annotation, "Rect") - corner(appearance.dict(), "BBox"));
+                shown * Affine::translate(area(annotation, "Rect").origin() - bounds.origin());
+            pen.paint = Paint::of_annotation(annotation);
             self.form(&appearance, resources, pen)?;
         }
         if self.canvas.strings == strings_before {
             let value = fields::value(annotation).unwrap_or_default();
             // Many annotations can share one long value.
             self.bytes_left = self.bytes_left.checked_sub(value.len()).ok_or_else(too_large)?;
-            self.canvas.values.push(value.trim().to_owned());
+            self.canvas.value(value.trim());
         }
         Ok(())
     }

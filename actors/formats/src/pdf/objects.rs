@@ -78,8 +78,10 @@ struct Position {
 
 impl<'a> Objects<'a> {
     pub(super) fn of(pdf: &'a Pdf) -> Self {
-        // macOS lists unused numbers as objects at the offset 0.
-        let unused = memmem::find_iter(pdf.data().as_ref(), b"0000000000 00000 n").count();
+        // macOS and iText list unused numbers as objects at the offset 0.
+        let entries = [b"0000000000 00000 n", b"0000000000 65536 n"];
+        let unused =
+            entries.iter().flat_map(|entry| memmem::find_iter(pdf.data().as_ref(), entry)).count();
         let mut objects = Self { damaged: pdf.len().saturating_sub(unused), ..Self::default() };
         for object in pdf.objects() {
             objects.damaged = objects.damaged.saturating_sub(1);

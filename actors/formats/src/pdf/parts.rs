@@ -88,8 +88,9 @@ impl Parts<'_, '_> {
             return;
         }
         match interpreter::unused(stream, shared) {
-            Ok(drawn) => {
-                self.content.hide(PLACE, drawn.visible);
+            Ok(canvas) => {
+                let drawn = canvas.finish();
+                self.content.hide(PLACE, drawn.visible.text.into_text());
                 self.content.hide(PLACE, drawn.hidden);
                 drawn.gaps.into_iter().for_each(|gap| self.content.leave_out(PLACE, gap));
             }

@@ -6,7 +6,8 @@ use hayro_font::kurbo::{Affine, Point, Vec2};
 
 use super::canvas::{Look, Run};
 use super::font::Font;
-use super::lines::Glyph;
+use super::shapes::Paint;
+use crate::layout::{Glyph, Ink};
 
 /// Widest spacing of letters within a word, in units of the font size. Some programs make columns with a wider one.
 const SPACING_MAX: f64 = 0.2;
@@ -19,6 +20,7 @@ pub(super) struct Pen<'a> {
     pub(super) font: Option<Rc<Font<'a>>>,
     pub(super) size: f64,
     pub(super) is_transparent: bool,
+    pub(super) paint: Paint,
     /// The start of the line, and the position on it.
     line: Affine,
     position: Affine,
@@ -80,6 +82,7 @@ impl Pen<'_> {
         let start = to_page * Point::new(0.0, self.rise);
         let is_spaced = self.letter_spacing <= SPACING_MAX * self.size.abs();
         let spacing = if is_spaced { self.letter_spacing } else { 0.0 };
+        let ink = Ink { is_bold: font.is_bold, is_dark: self.paint.is_dark(), covers_before: None };
         let mut moved = 0.0;
         let mut at = 0;
         while at < string.len() {
@@ -89,7 +92,7 @@ impl Pen<'_> {
             let origin = start + step * moved;
             let width = ((advance + spacing) * sign * scale).max(0.0);
             run.is_known &= letter.is_known;
-            run.glyphs.push(Glyph { text: letter.text, origin, direction, width, size });
+            run.glyphs.push(Glyph { text: letter.text, origin, direction, width, size, ink });
             moved += advance + self.letter_spacing;
             moved += if string[at] == b' ' && length == 1 { self.word_spacing } else { 0.0 };
             at += length;

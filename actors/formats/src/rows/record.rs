@@ -32,6 +32,8 @@ pub(super) struct Records {
     pub(super) layout: Layout,
     /// The field with the text, in rows without the usual one.
     pub(super) guessed: Option<String>,
+    /// The sheet that is being read, and whether its workbook has others.
+    pub(super) sheet: Option<(String, bool)>,
     /// The named columns that no row had so far.
     missing: Vec<String>,
     /// The names in the first row, for an error.
@@ -63,7 +65,7 @@ pub(super) fn read(
 
 impl Records {
     pub(super) fn new(layout: Layout, options: &Options) -> Self {
-        Self { layout, guessed: None, missing: options.columns.clone(), found: None }
+        Self { layout, guessed: None, sheet: None, missing: options.columns.clone(), found: None }
     }
 
     /// Takes the field with the most words, if the text is one field and no row has the usual one.
@@ -96,7 +98,8 @@ impl Records {
     }
 
     pub(super) fn send(&mut self, record: Record, sink: &mut Sink<'_>) -> Result<(), ReadError> {
-        let mut document = Document { line: record.line, ..Document::default() };
+        let sheet = self.sheet.as_ref().map(|(name, _)| name.clone());
+        let mut document = Document { line: record.line, sheet, ..Document::default() };
         let content = record.node.map(|node| {
             self.describe(&node, sink.options, &mut document);
             self.content(node, sink.options)
@@ -106,6 +109,17 @@ impl Records {
                 if content.has_text(sink.options.with_hidden)
                     || self.is_only_binary(&content, sink) =>
             {
+                if let Some((name, true)) = &self.sheet
+                    && sink.options.all_columns
+                    && sink.options.columns.is_empty()
+                    && !sink.options.with_hidden
+                {
+                    let row = std::mem::replace(
+                        &mut content,
+                        Content::of("sheet", format!("Sheet: {name}")),
+                    );
+                    content.append(row);
+                }
                 content.append(record.unread);
                 sink.row(Ok(content), document)
             }

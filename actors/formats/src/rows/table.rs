@@ -83,7 +83,14 @@ pub(super) fn read(
     let mut header = above.pop().unwrap_or_default();
     header.truncate(width(&header));
     records.see(&header);
-    let table = Table::new(&header, records.layout, sink.options);
+    let mut table = Table::new(&header, records.layout, sink.options);
+    // Excel names the separator in a first line.
+    above.retain(|row| !row[0].starts_with("sep=") || width(row) > 1);
+    while table.choice == Choice::Lines
+        && let Some(groups) = above.pop_if(|row| names_groups(row, &header))
+    {
+        table.qualify(&groups, &header);
+    }
     if records.layout == Layout::Separated {
         records.check_columns()?;
     } else if table.choice == Choice::Named && sink.options.text_column(&header).is_none() {
@@ -141,6 +148,21 @@ impl Table {
         };
         let names: Vec<String> = header.iter().enumerate().map(name).collect();
         Self { choice: Choice::of(&names, layout, options), names, layout }
+    }
+
+    /// Puts the name of its group before the name of each column. A group reaches to the next one.
+    fn qualify(&mut self, groups: &[String], header: &[String]) {
+        let mut group = "";
+        for (at, name) in self.names.iter_mut().enumerate() {
+            group = groups.get(at).filter(|cell| is_filled(cell)).map_or(group, |cell| cell.trim());
+            match header[at].trim() {
+                _ if group.is_empty() => {}
+                // The name of such a column fills all rows of the header.
+                own if own == group => group = "",
+                "" => *name = shortened(std::mem::take(&mut group)),
+                _ => *name = shortened(format_args!("{group} {name}")),
+            }
+        }
     }
 
     fn name(&self, at: usize) -> String {
@@ -211,6 +233,24 @@ impl Table {
         }
         record
     }
+}
+
+/// Whether a row above the header names groups of its columns, and is neither a title nor a field such as an author.
+fn names_groups(row: &[String], header: &[String]) -> bool {
+    let filled: Vec<usize> = (0..row.len()).filter(|&at| is_filled(&row[at])).collect();
+    if filled.last().is_none_or(|&last| last >= header.len()) {
+        return false;
+    }
+    let is_group = |&at: &usize| {
+        let next = row.get(at + 1).map_or("", |cell| cell.trim());
+        at > 0 && at + 1 < header.len() && (next.is_empty() || next == row[at].trim())
+    };
+    let has_twins =
+        (1..header.len()).any(|at| is_filled(&header[at]) && header[..at].contains(&header[at]));
+    let fills_header = filled.iter().any(|&at| row[at] == header[at] || !is_filled(&header[at]));
+    let groups = filled.iter().filter(|at| is_group(at)).count();
+    !filled.iter().any(|&at| row[at].trim_end().ends_with(':'))
+        && (groups > 1 || groups == 1 && (has_twins || fills_header))
 }
 
 /// Whether nothing sets a header apart from its rows, as a name above numbers, dates or sentences does.

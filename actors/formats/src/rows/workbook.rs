@@ -41,7 +41,8 @@ pub(crate) fn read_xlsx(
     sink: &mut Sink<'_>,
 ) -> Result<(), ReadError> {
     if sink.options.columns.is_empty() {
-        sink.attach(sheet_xml::account(&mut archive, sink));
+        let content = sheet_xml::account(&mut archive, sink)?;
+        sink.attach(content);
     }
     let formats = sheet_xml::formats(&mut archive, sink);
     let book = Xlsx::new(archive.into_file()).map_err(|error| ReadError::damaged("XLSX", error))?;
@@ -115,7 +116,7 @@ fn read(
             Vec::new()
         });
         let merges = ranges.iter().map(Merge::of_range);
-        book.with_cells(&name, |all| sheets.read(cells::rows(all, formats), merges, sink))?;
+        book.with_cells(&name, |all| sheets.read(&name, cells::rows(all, formats), merges, sink))?;
     }
     sheets.finish(sink)
 }

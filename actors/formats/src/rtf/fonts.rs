@@ -98,7 +98,8 @@ impl Fonts {
     }
 }
 
-fn encoding(code_page: i32) -> Option<&'static Encoding> {
+/// The encoding of a code page of Windows.
+pub(crate) fn encoding(code_page: i32) -> Option<&'static Encoding> {
     let label = match code_page {
         866 => "ibm866",
         932 => "shift_jis",
@@ -108,6 +109,8 @@ fn encoding(code_page: i32) -> Option<&'static Encoding> {
         10_000 => "macintosh",
         10_007 => "x-mac-cyrillic",
         20_866 => "koi8-r",
+        28_591..=28_605 => &format!("iso-8859-{}", code_page - 28_590),
+        50_220..=50_222 => "iso-2022-jp",
         65_001 => "utf-8",
         _ => &format!("windows-{code_page}"),
     };

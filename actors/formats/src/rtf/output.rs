@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, HashSet};
 use super::words::{Destination, HIDDEN};
 use crate::content::Content;
 use crate::flow::{self, Flow, Position};
+use crate::lines::Lines;
 
 /// Text of one destination, with the paragraph and the table row that are open.
 #[derive(Default)]
 pub(super) struct Story {
-    lines: String,
+    lines: Lines,
     flow: Flow,
-    cell: String,
-    cells: Vec<String>,
+    cell: Lines,
+    cells: Vec<Lines>,
     /// The paragraph with its hidden words in their places, as other programs read it.
     whole: String,
     has_hidden_words: bool,
@@ -64,7 +65,7 @@ impl Output {
             story.flush();
         }
         if destination == Destination::TextBox {
-            self.body.flow.after.push_str(&std::mem::take(&mut self.text_box.lines));
+            self.body.flow.after.append(std::mem::take(&mut self.text_box.lines));
         }
     }
 
@@ -78,8 +79,8 @@ impl Output {
         let mut seen = HashSet::new();
         let margins: String =
             self.margins.lines.split_inclusive('\n').filter(|line| seen.insert(*line)).collect();
-        content.show("body", flow::trimmed(&self.body.lines));
-        content.show("notes", flow::trimmed(&self.notes.lines));
+        content.show("body", self.body.lines.trimmed());
+        content.show("notes", self.notes.lines.trimmed());
         content.show("headers and footers", flow::trimmed(&margins));
         self.hidden.into_iter().for_each(|(part, text)| content.hide(part, flow::trimmed(&text)));
         content
@@ -108,6 +109,11 @@ impl Story {
             self.hidden.extend([&self.whole, "\n"]);
         }
         self.whole.clear();
+    }
+
+    /// Sets the outline level of the open paragraph.
+    pub(super) fn set_outline(&mut self, level: Option<usize>) {
+        self.flow.kind = flow::kind_of_outline(level);
     }
 
     pub(super) fn end_cell(&mut self) {

@@ -21,7 +21,7 @@ const PACKED: [(usize, &[u8], &str); 32] = [
     (0, b"Rar!\x1a\x07", "RAR"),
     (0, b"\x04\x22\x4d\x18", "LZ4"),
     (257, b"ustar", "tar"),
-    (0, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "DOC, XLS or PPT"),
+    (0, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "PPT, or another older file of Office"),
     (0, b"\x89PNG", "PNG"),
     (0, b"\xff\xd8\xff", "JPEG"),
     (0, b"GIF8", "GIF"),

@@ -96,7 +96,7 @@ fn a_file_that_is_not_text_is_refused_by_name() {
         (b"\x89PNG\r\n\x1a\n\x00", "PNG"),
         (b"\xff\xd8\xff\xe0\x00\x10JFIF", "JPEG"),
         (b"GIF89a\x01\x00\x01\x00", "GIF"),
-        (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00", "DOC, XLS or PPT"),
+        (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00", "PPT, or another older file of Office"),
     ];
     for (bytes, name) in table {
         let error = decode(bytes.to_vec()).unwrap_err();

@@ -120,7 +120,7 @@ fn a_large_table_is_read_to_its_end_in_any_encoding() {
 
 #[test]
 fn binary_formats_are_read_whatever_their_name() {
-    check("a.txt", pdf("Good day", 2), &["Good day\nGood day"]);
+    check("a.txt", pdf("Good day", 2), &["Good day\n\nGood day"]);
     check("a.txt", epub("One &amp; all", "Two"), &["One & all\n\nTwo"]);
     let cells = [
         ("B2", "id"),

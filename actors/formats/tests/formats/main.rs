@@ -1,6 +1,8 @@
 //! Tests of the readers.
 
+mod bundles;
 mod files;
+mod imported;
 mod mail;
 mod office;
 mod page;

@@ -1,6 +1,7 @@
 //! Documents, presentations and books, and the account that the reader gives of them.
 
 mod attacks;
+mod blocks;
 mod docx;
 mod epub;
 mod export;

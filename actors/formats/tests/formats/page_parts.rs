@@ -209,3 +209,24 @@ fn an_extracted_file_reports_its_unread_parts() {
     assert_eq!(page.unread.len(), 1);
     assert_eq!(page.confidence, Some(0.9));
 }
+
+#[test]
+fn tables_keep_their_links_and_the_sentence_before_them() {
+    let rows = |row: &str| {
+        (1..=12).map(|number| row.replace('#', &number.to_string())).collect::<String>()
+    };
+    let fields = rows(
+        "<tr><td><p><code>field_#</code><p>The number of the berth, as the office has entered it, or nothing if the boat lies at anchor",
+    );
+    let manual = format!(
+        "<title>Berths</title><div><div><h2>Berths</h2></div><p>This list has only the berths that you may rent.</p><div><div><table>{fields}</table></div></div></div>"
+    );
+    let links = rows("<tr><td><a href=/b/#>Berth #</a><td><a href=/q/#>Quay #</a><td>#0");
+    let list = article(&format!(
+        "<h2>Berths</h2><div><table><tr><th>Berth<th>Quay<th>Fee{links}</table></div>"
+    ));
+    for (page, wanted) in [(manual, "that you may rent"), (list, "Berth 7")] {
+        let content = of_html(&page, &Options::default()).content;
+        assert!(content.contains(wanted), "{content}");
+    }
+}

@@ -6,6 +6,7 @@ use formats::{Item, Options};
 
 use crate::samples::pdf_file;
 
+mod layout;
 mod pages;
 mod parts;
 mod revisions;

@@ -143,7 +143,7 @@ pub(crate) fn refused() -> Vec<(Vec<u8>, &'static str)> {
         (pdf("cut", 1)[..200].to_vec(), "damaged PDF"),
         (docx(&"<w:r>".repeat(100_000)), "nested too deeply"),
         (format!("<html>{}", "<ul><li>".repeat(20_000)).into(), "nested too deeply"),
-        (zip(&[("notes.txt", "text")]), "not text but ZIP"),
+        (zip(&[("META-INF/MANIFEST.MF", "Main-Class: A")]), "not text but JAR"),
         ((0..=255).collect(), "not text"),
         (Vec::new(), "has no text"),
     ]

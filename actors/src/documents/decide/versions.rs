@@ -80,7 +80,13 @@ impl Decider<'_> {
         if let Some(document) = found {
             // A client that knows the id replaces the whole document, and an import keeps what others have added.
             let cleared = document.metadata.filter(|_| external_id.is_none()).map(|_| json!({}));
-            let update = Update { title, metadata: value.or(cleared), text: Some(text), origin };
+            let update = Update {
+                title,
+                metadata: value.or(cleared),
+                text: Some(text),
+                external_id: None,
+                origin,
+            };
             return Box::pin(self.update(document, update)).await;
         }
         let (text, metadata) =
@@ -96,6 +102,7 @@ impl Decider<'_> {
             updated_at: self.now,
             external_id,
             files: Vec::new(),
+            reading: None,
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
         let mut writes = self.next_version(&mut document, None, origin, None)?;
@@ -126,21 +133,29 @@ impl Decider<'_> {
         if !is_same_metadata {
             document.metadata = self.put_json(Some(&metadata)).await?;
         }
-        document.title = update.title.or(document.title);
+        document.title = update.title.take().or(document.title);
         let newest_file = document.files.last().map(|kept| kept.file.blob);
         update.origin.file.take_if(|file| Some(file.blob) == newest_file);
         let old = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?;
+        Box::pin(self.reconcile(&document, old.as_deref(), &mut update)).await?;
+        document.external_id = update.external_id.or(document.external_id);
         let is_same_content =
             (update.text.is_none() || update.text == old) && update.origin.file.is_none();
-        if is_same_content && is_same_metadata && document.title == before.title {
-            let writes = Vec::from_iter(self.note_upload(before.id, update.origin.upload)?);
-            let document = StoredDocument::seen_by(self.user, before, metadata);
+        let has_same_names =
+            document.title == before.title && document.external_id == before.external_id;
+        if is_same_content && is_same_metadata && has_same_names {
+            // Other blocks or another account of the same text make no version.
+            let Origin { upload, layout, scan, .. } = update.origin;
+            let mut writes = Vec::from_iter(self.set_reading(&mut document, layout, scan)?);
+            writes.extend((document != before).then(|| Write::put(&document)).transpose()?);
+            writes.extend(self.note_upload(before.id, upload)?);
+            let document = StoredDocument::seen_by(self.user, document, metadata);
             return Ok(Written { document, status: WriteStatus::Unchanged, writes });
         }
         let is_renamed = !is_same_metadata || document.title != before.title;
         let replaced = if is_renamed { self.kept_by_hold(&before).await? } else { None };
         let origin = update.origin;
-        let writes = match (old, update.text) {
+        let mut writes = match (old, update.text) {
             (Some(old), text) => {
                 // An unchanged text is stored again, because the new version may refer to it.
                 let text = text.unwrap_or_else(|| old.clone());
@@ -154,6 +169,12 @@ impl Decider<'_> {
             }
             (None, None) => self.next_version(&mut document, None, origin, replaced)?,
         };
+        if let Some(record) =
+            document.external_record().filter(|_| document.external_id != before.external_id)
+        {
+            writes.extend(before.external_record().map(Write::Delete));
+            writes.push(Write::put(&ExternalId { key: record.key, document: document.id })?);
+        }
         let document = StoredDocument::seen_by(self.user, document, metadata);
         Ok(Written { document, status: WriteStatus::Changed, writes })
     }
@@ -260,9 +281,10 @@ impl Decider<'_> {
         document: &mut Document,
         text: String,
         undo: &[Splice],
-        origin: Origin,
+        mut origin: Origin,
         replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
+        Box::pin(self.follow(document, &text, undo, &mut origin.layout)).await?;
         let undo = Some(&undo).filter(|undo| !undo.is_empty());
         let (text, undo) = tokio::try_join!(self.put_text(text), self.put_json(undo))?;
         document.text = text;
@@ -273,13 +295,15 @@ impl Decider<'_> {
         &self,
         document: &mut Document,
         undo: Option<Blob>,
-        Origin { remark, file, upload }: Origin,
+        Origin { remark, file, upload, layout, scan }: Origin,
         replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         let id = document.id;
         let version = document.version + 1;
         document.version = version;
         document.updated_at = self.now;
+        let earlier_blocks = document.blocks();
+        let scan = self.set_reading(document, layout, scan)?;
         document.files.extend(file.map(|file| KeptFile { version, file }));
         if document.files.len() > FILES_KEPT {
             document.files.remove(1);
@@ -292,6 +316,7 @@ impl Decider<'_> {
             created_at: self.now,
             undo,
             text,
+            earlier_blocks,
             remark,
             replaced,
         };
@@ -301,7 +326,12 @@ impl Decider<'_> {
         let writes = [Write::put(document)?, Write::put(&entry)?].into_iter();
         let happening = if version == 1 { Happening::Created } else { Happening::Changed };
         let event = document.event(happening, self.protocol);
-        Ok(writes.chain(oldest).chain(event).chain(self.note_upload(id, upload)?).collect())
+        Ok(writes
+            .chain(scan)
+            .chain(oldest)
+            .chain(event)
+            .chain(self.note_upload(id, upload)?)
+            .collect())
     }
 
     /// The write that lets an erasure find the upload from which a text was read.
@@ -330,7 +360,7 @@ impl Decider<'_> {
     }
 
     /// Fails if the document got the required version while the change waited for its lock. The client repeats it.
-    fn grant(&self) -> Result<Grant, Failure> {
+    pub(super) fn grant(&self) -> Result<Grant, Failure> {
         self.grant.ok_or_else(|| OwnerError::Overloaded { group: self.group.id() }.into())
     }
 }

@@ -6,17 +6,18 @@ use std::ops::Range;
 
 use protocol::Digest;
 use protocol::documents::Document;
-use protocol::documents::search::{JudgedPassages, Vectors, Verdicts};
+use protocol::documents::search::{JudgedPassages, Vectors, Verdicts, passages_digest};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use raft::Group;
 use search::Key;
-use search::passages::passages;
+use search::passages::passages_along;
+use structure::Structure;
 use tokio::task::spawn_blocking;
 
 use crate::indexes::corpus::{Corpus, Target, key_of};
 use crate::indexes::vector_file::{self, Row};
-use crate::indexes::{IndexError, Indexes, unless_lost};
+use crate::indexes::{IndexError, Indexes, stored_blocks, unless_lost};
 
 /// The vectors of a document are one blob. Passages beyond this size are found by their words only.
 const FILE_BYTES_MAX: usize = 30 << 20;
@@ -31,6 +32,7 @@ pub(super) struct Pending {
     pub(super) document: DocumentId,
     pub(super) content: Key,
     pub(super) text: Blob,
+    pub(super) blocks: Option<Blob>,
     pub(super) unstored: Results,
 }
 
@@ -74,12 +76,14 @@ impl Indexes {
         };
         let (stored, stored_count) = self.stored_results(group, corpus, target, &pending).await?;
         pending.unstored.retain(|hash, _| !stored.contains_key(hash));
+        let blocks = stored_blocks(&self.blobs.of(corpus.tenant), pending.blocks).await?;
         let (mut parts, text) = spawn_blocking(move || {
+            let structure = blocks.and_then(|stored| Structure::decode(&stored, &text));
             let part = |bytes: Range<usize>| Part {
                 hash: Digest::blake3(&text[bytes.clone()]).prefix(),
                 bytes: bytes.start as u32..bytes.end as u32,
             };
-            (Vec::from_iter(passages(&text).into_iter().map(part)), text)
+            (Vec::from_iter(passages_along(&text, structure.as_ref()).into_iter().map(part)), text)
         })
         .await?;
         let mut title = String::new();
@@ -110,8 +114,10 @@ impl Indexes {
                 for generation in [0, 1] {
                     let record = corpus
                         .record::<Vectors>(group, &Vectors::record(pending.document, generation))?;
-                    let is_own =
-                        |it: &Vectors| it.generation == number && it.text == pending.text.digest;
+                    let is_own = |it: &Vectors| {
+                        it.generation == number
+                            && it.text == passages_digest(pending.text, pending.blocks)
+                    };
                     files.extend(
                         record.filter(|it| it.encoder == encoder).map(|it| (it.blob, is_own(&it))),
                     );

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::Command;
 use protocol::documents::Document;
-use protocol::documents::search::{JudgedPassages, Vectors, Verdicts};
+use protocol::documents::search::{JudgedPassages, Vectors, Verdicts, passages_digest};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{Check, RecordId, Transaction, Write};
 use raft::Group;
@@ -69,7 +69,7 @@ impl Indexes {
         passages: Passages,
     ) -> Result<Option<Checked>, IndexError> {
         let (rows, is_complete) = passages.rows();
-        let Pending { document, content, text, unstored } = passages.pending;
+        let Pending { document, content, text, blocks, unstored } = passages.pending;
         let mut state = corpus.state.write().await;
         if let Some(progress) =
             state.progress_mut(target).filter(|it| it.pending.contains(&document))
@@ -88,7 +88,7 @@ impl Indexes {
                     document,
                     generation,
                     encoder,
-                    text: text.digest,
+                    text: passages_digest(text, blocks),
                     blob,
                     is_complete,
                 })?

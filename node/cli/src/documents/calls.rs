@@ -71,6 +71,14 @@ pub(super) async fn with_upload<T>(
     outcome
 }
 
+/// The reason for which a node cannot read an uploaded file, if that has failed a request.
+pub(super) fn unreadable(error: &ClientError) -> Option<&str> {
+    match &error.problem()?.errors[..] {
+        [only] if only.pointer == "/file_id" => Some(&only.detail),
+        _ => None,
+    }
+}
+
 /// The failure of a request that needs a feature which older versions of skep lack.
 pub(super) fn needing(feature: &str, error: ClientError) -> Failure {
     if !is_unknown_to_node(&error) {
@@ -80,7 +88,7 @@ pub(super) fn needing(feature: &str, error: ClientError) -> Failure {
         .with_hint("upgrade the cluster, or use the `skep` command of its version")
 }
 
-fn is_unknown_to_node(error: &ClientError) -> bool {
+pub(super) fn is_unknown_to_node(error: &ClientError) -> bool {
     let Some(problem) = error.problem() else { return false };
     let is_unknown = |detail: &str| {
         detail.ends_with("is not a field of this request")

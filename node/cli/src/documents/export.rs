@@ -1,4 +1,5 @@
-//! `skep documents export`: saves the changes of a document for Word or a browser, or its original file.
+//! `skep documents export`: saves the changes of a document for Word or a browser, its Markdown, or its
+//! original file.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -39,8 +40,10 @@ enum Format {
     Docx,
     /// A page for a browser
     Html,
-    /// The Word file as it was imported
+    /// The file as it was imported
     Original,
+    /// The text with its headings and tables
+    Markdown,
 }
 
 pub(super) async fn run(
@@ -52,6 +55,7 @@ pub(super) async fn run(
         Format::Docx => ExportFormat::Docx,
         Format::Html => ExportFormat::Html,
         Format::Original => ExportFormat::Original,
+        Format::Markdown => ExportFormat::Markdown,
     };
     let export = Export { format, from, to };
     let file = match client.export_document(&id, export).await {
@@ -77,8 +81,9 @@ fn format_of(out: &Path) -> Result<Format, Failure> {
     match extension.as_str() {
         "" | "docx" => Ok(Format::Docx),
         "html" | "htm" => Ok(Format::Html),
+        "md" => Ok(Format::Markdown),
         _ => Err(Failure::new(Exit::Usage, format!("an export cannot be a .{extension} file"))
-            .with_hint("end the name with .docx or .html, or give --format")),
+            .with_hint("end the name with .docx, .html or .md, or give --format")),
     }
 }
 
@@ -92,7 +97,7 @@ async fn failure(client: &Client, id: &str, export: Export, error: ClientError) 
     let why = if export.from.max(export.to) > Some(newest) {
         format!("the newest version is {newest}")
     } else if export.format == ExportFormat::Original {
-        format!("no DOCX file is kept for version {}", export.to.unwrap_or(newest))
+        format!("no file is kept for version {}", export.to.unwrap_or(newest))
     } else if export.from.or(export.to).is_some() {
         "this version is no longer kept".to_owned()
     } else {

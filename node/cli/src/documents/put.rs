@@ -9,7 +9,8 @@ use client::{Client, ClientError, Unread};
 use formats::process::{Parser, Request, Source};
 use formats::{Format, Item, Options, ReadError, UNREAD_MAX};
 
-use super::calls::{needing, with_upload};
+use super::calls::{needing, unreadable, with_upload};
+use super::files::is_pending;
 use super::{FIELDS, Remarks};
 use crate::failure::{Exit, Failure, hints};
 use crate::input;
@@ -17,13 +18,13 @@ use crate::output::Output;
 use crate::unread::Report;
 
 const ONLY_TEXT: &str = "only its text is stored, because an upload needs the scope documents:write; \
-                         a DOCX and its formatting are not kept";
+                         the file and its formatting are not kept";
 
 #[derive(Debug, clap::Args)]
 pub struct Put {
     /// The document
     id: String,
-    /// A file of any format, `-` for stdin; a DOCX is kept with its formatting
+    /// A file of any format, `-` for stdin; it is kept with the document
     file: PathBuf,
     #[command(flatten)]
     remarks: Remarks,
@@ -58,7 +59,11 @@ pub(super) async fn run(put: Put, client: &Client, output: Output) -> Result<(),
     if let Some(note) = &document.note {
         output.note(&super::printable(&format!("{name}: {note}")));
     }
-    Report::default().print(&name, document.unread.as_deref().unwrap_or_default(), output);
+    if is_pending(&document) {
+        output.note("the document gets another version when OCR has read its scanned pages");
+    } else {
+        Report::default().print(&name, document.unread.as_deref().unwrap_or_default(), output);
+    }
     if before == Some(document.version) {
         output.note("the document has this content already, so it gets no new version");
     }
@@ -75,8 +80,7 @@ struct LocalText {
 impl LocalText {
     fn read(path: &Path, content: &[u8]) -> Result<Self, Failure> {
         let format = Format::of_name(&path.to_string_lossy());
-        let request =
-            Request::Documents(Options { format, all_columns: true, ..Options::default() });
+        let request = Request::Documents(Options { format, ..Options::of_import() });
         let mut text = String::new();
         let mut notes = vec![ONLY_TEXT.to_owned()];
         let mut unread = Vec::new();
@@ -116,11 +120,8 @@ impl LocalText {
 
 /// A file without readable text has the same exit code as in an import.
 fn failure(name: &str, error: ClientError) -> Failure {
-    let mistakes = error.problem().map(|problem| &problem.errors[..]).unwrap_or_default();
-    match mistakes {
-        [only] if only.pointer == "/file_id" => {
-            Failure::new(Exit::NotText, super::printable(&format!("{name}: {}", only.detail)))
-        }
-        _ => needing("versions from files", error),
+    match unreadable(&error) {
+        Some(reason) => Failure::new(Exit::NotText, super::printable(&format!("{name}: {reason}"))),
+        None => needing("versions from files", error),
     }
 }

@@ -155,14 +155,10 @@ impl Part {
     ) -> Result<(NewDocument, Vec<Unread>), Problem> {
         let format = Format::of_name(&self.name);
         let title = formats::title_of(&self.name);
-        let options = Options {
-            format,
-            all_columns: true,
-            characters_max: Some(characters_max),
-            ..Options::default()
-        };
+        let options =
+            Options { format, characters_max: Some(characters_max), ..Options::of_import() };
         let items = parsers::read(grant, Content::Memory(self.content.clone()), options);
-        let (text, account) = uploads::whole_text(items, "/file").await?;
+        let uploads::WholeText { text, account, .. } = uploads::whole_text(items, "/file").await?;
         let metadata = Some(
             json!({"filename": title, "document_type": document_type(&title).unwrap_or_else(|| "unknown".to_owned()), "source": "manual"}),
         );

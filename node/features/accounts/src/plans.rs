@@ -76,7 +76,8 @@ async fn put(
     let plan = Box::new(body.value.named(name));
     check_limits(&app, &plan.limits)?;
     if plan.pricing != Pricing::default() {
-        app.check_protocol(ProtocolRange::BILLING)?;
+        let needed = plan.pricing.prices.keys().map(|meter| meter.protocol()).max();
+        app.check_protocol(needed.unwrap_or(ProtocolRange::BILLING))?;
     }
     let now = async {
         app.sync_map().await?;

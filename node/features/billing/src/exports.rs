@@ -149,6 +149,7 @@ async fn put(app: App, operator: Operator, path: NamedTenant, body: Json<Link>) 
     let write = operator.idempotent_write(body.digests);
     let Segments((tenant,)) = path?;
     let Link { customer, meters } = &body.value;
+    meters.iter().try_for_each(|meter| app.check_protocol(meter.protocol()))?;
     let decide = || async {
         let totals = totals(&app, tenant).await?;
         if Provider::on(&app)?.stripe.is_none() {

@@ -53,6 +53,7 @@ static FILES: &[(&str, &[u8])] = files![
     "documents/answer.js",
     "documents/blocks.js",
     "documents/documents.css",
+    "documents/original.js",
     "documents/redline.js",
     "documents/text.js",
     "fonts/barlow-400.woff2",

@@ -26,6 +26,7 @@ use web::query::{Consistency, FromQuery, Parameters, Query, Read, Segments, key}
 
 mod access;
 mod batch;
+pub(crate) mod blocks;
 mod diff;
 mod export;
 mod fields;
@@ -33,8 +34,10 @@ mod granted;
 pub mod history;
 mod lineage;
 mod list;
+pub(crate) mod ocr;
 pub(crate) mod portable;
 pub mod redline;
+pub(crate) mod refused;
 mod store;
 mod write;
 
@@ -69,6 +72,8 @@ pub(crate) fn operations() -> Operations {
         .merge(redline::operations())
         .merge(batch::operations())
         .merge(lineage::operations())
+        .merge(blocks::operations())
+        .merge(refused::operations())
 }
 
 /// Store a document
@@ -185,7 +190,7 @@ pub async fn read(
     let mut _memory = None;
     let version = parts.version.unwrap_or(document.version);
     if parts.text || version != document.version {
-        let history::TextAt { text, written_at, memory } =
+        let history::TextAt { text, written_at, memory, .. } =
             history::text_at(app, tenant, &document, version).await?;
         _memory = memory;
         if version != document.version {
@@ -233,7 +238,7 @@ async fn put_text(
     request.commit(change(None).await).await
 }
 
-/// Replace the title or the metadata of a document
+/// Replace the title, the metadata or the external id of a document
 #[utoipa::path(patch, path = ONE, tag = "documents", operation_id = "documents_update",
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "The new version", body = StoredDocument)))]

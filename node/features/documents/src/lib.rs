@@ -1,7 +1,9 @@
 //! Documents with their versions and redlines, search, and answers.
 
 use protocol::documents::search::{Generations, Vectors, Verdicts};
-use protocol::documents::{Document, ExternalId, Lineage, Receipt, SourceUpload, Version};
+use protocol::documents::{
+    Document, ExternalId, Lineage, PendingScan, Receipt, SourceUpload, Version,
+};
 use web::collections::{Erase, Export};
 use web::declaration::Declaration;
 use web::operations::Operations;
@@ -27,6 +29,11 @@ pub fn declaration() -> Declaration {
         .collection::<Version>(Export::With(versions), Erase::WithDocument)
         .collection::<SourceUpload>(Export::With(sources), Erase::WithDocument)
         .collection::<Lineage>(Export::With(lineages), Erase::WithDocument)
+        .collection::<documents::refused::Refused>(
+            Export::With(documents::refused::portable()),
+            Erase::Kept,
+        )
+        .collection::<PendingScan>(Export::Never, Erase::WithDocument)
         .collection::<ExternalId>(Export::Derived, Erase::WithDocument)
         .collection::<Vectors>(Export::Derived, Erase::WithDocument)
         .collection::<Verdicts>(Export::Derived, Erase::WithDocument)
@@ -44,6 +51,7 @@ pub fn declaration() -> Declaration {
             Export::With(log::portable()),
             Erase::With(|it| Box::pin(log::sweep(it))),
         )
+        .timer(documents::ocr::TIMERS)
         .retention(|it| Box::pin(log::expire(it)))
         .state(|start| {
             if let Some(model) = LanguageModel::of(&start.config.answers)? {

@@ -1,10 +1,12 @@
 //! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
-use actors::indexes::{SearchResponse, unless_lost};
+use actors::indexes::{SearchResponse, stored_blocks, unless_lost};
 use api::List;
+use api::blocks::Location;
 use api::search::PassageHit;
 use axum::http::StatusCode;
 use base::grant::Grant;
@@ -15,7 +17,6 @@ use protocol::documents::search::{
     self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
 };
 use protocol::id::DocumentId;
-use protocol::jobs::Blob;
 use protocol::prices::Meter;
 use protocol::versions::ProtocolRange;
 use search::IsLate;
@@ -24,6 +25,7 @@ use search::answer::reading::{labelled, probability};
 use search::outline::{Cursor, Outline};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use structure::Structure;
 use web::app::{App, CommittedWrite, unanswered};
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
@@ -38,6 +40,7 @@ use web::replies::IdempotentRequest;
 use web::served::Served;
 
 use crate::documents;
+use crate::documents::blocks::{Locator, Spots};
 
 pub mod indexes;
 pub mod metering;
@@ -119,6 +122,10 @@ pub struct Hit {
     vector_score: Option<f32>,
     /// A scan finds an attack in the passage or in the title.
     pub quarantined: bool,
+    #[serde(flatten)]
+    pub location: Location,
+    #[serde(skip)]
+    pub(crate) spots: Spots,
     /// Its document, if the audit records that it is shown.
     #[serde(skip)]
     audited: Option<DocumentId>,
@@ -285,7 +292,7 @@ impl Search {
             let metadata = documents::stored_metadata(&blobs, own[0].metadata).await;
             let Some(metadata) = unless_lost(metadata)? else { continue };
             let matches = own.to_vec();
-            let read = in_text(app, tenant, own[0].of.text, &mut time, move |text, is_late| {
+            let read = in_text(app, tenant, own[0].of, &mut time, move |text, is_late| {
                 (!is_late()).then(|| hits_in(text, matches, &metadata, with_outlines))
             });
             if let Some(found) = read.await? {
@@ -301,24 +308,44 @@ impl Search {
     }
 }
 
+/// A text in which hits are looked for. Its blocks are inferred only if there is one.
+struct Searched {
+    text: String,
+    structure: OnceCell<Structure>,
+    is_from_file: bool,
+}
+
+impl Searched {
+    fn locator(&self) -> Locator<'_> {
+        Locator::new(&self.text, self.structure.get_or_init(|| Structure::inferred(&self.text)))
+    }
+}
+
 /// Reads a text and searches it within the time that the request has left. `None` if the text is lost.
 async fn in_text<T: Send + 'static>(
     app: &App,
     tenant: TenantId,
-    text: Blob,
+    Match { text, blocks, .. }: Match,
     time: &mut CpuTime,
-    search: impl FnOnce(&str, IsLate<'_>) -> Option<T> + Send + 'static,
+    search: impl FnOnce(&Searched, IsLate<'_>) -> Option<T> + Send + 'static,
 ) -> Result<Option<T>, Problem> {
     let is_long = text.bytes > INLINE_BYTES_MAX;
     let place = if is_long { Some(LONG_TEXTS.take(tenant, 1, READ_WAIT).await?) } else { None };
     let Some(text) = unless_lost(app.system.blobs.of(tenant).text(text).await)? else {
         return Ok(None);
     };
+    let stored = stored_blocks(&app.system.blobs.of(tenant), blocks).await?;
     let bytes = text.len();
     let mut left = *time;
     let run = move || {
         let _place = place;
-        let found = left.spend(|is_late| search(&text, is_late));
+        let own = stored.and_then(|stored| Structure::decode(&stored, &text));
+        let searched = Searched {
+            is_from_file: own.is_some(),
+            structure: own.map_or_else(OnceCell::new, OnceCell::from),
+            text,
+        };
+        let found = left.spend(|is_late| search(&searched, is_late));
         (found, left)
     };
     let (found, left) = if is_long { compute(bytes, run).await.map_err(internal)? } else { run() };
@@ -328,12 +355,15 @@ async fn in_text<T: Send + 'static>(
 
 /// The hits of one text, from matches with ascending starts. `None` if one is not in the text.
 fn hits_in(
-    whole: &str,
+    searched: &Searched,
     matches: Vec<PassageMatch>,
     metadata: &RawValue,
     with_outlines: bool,
 ) -> Option<Vec<(Hit, Outline)>> {
-    let mut cursor = with_outlines.then(|| Cursor::new(whole));
+    let whole = &searched.text;
+    let locator = searched.locator();
+    let mut cursor = with_outlines
+        .then(|| Cursor::along(whole, searched.structure.get().filter(|_| searched.is_from_file)));
     let mut hits = Vec::new();
     let mut counted = 0;
     let mut start = 0;
@@ -343,7 +373,10 @@ fn hits_in(
         start += Unit::Char.count(whole.get(counted..bytes.start)?);
         counted = bytes.start;
         let outline = cursor.as_mut().map(|cursor| cursor.at(bytes.start).clone());
+        let spots = locator.spots(&bytes);
         let hit = Hit {
+            location: spots.location(&(0..text.len())),
+            spots,
             document_id: id.to_string(),
             version,
             title,

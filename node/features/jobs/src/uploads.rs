@@ -35,16 +35,15 @@ mod file;
 pub(crate) mod portable;
 mod read;
 mod spool;
+mod version;
 
 pub use changes::{Changes, Contents};
 pub use content::Uploads;
 pub use content::arrived_file;
 pub use file::{FILES_MAX, File};
-pub use read::file_bytes;
-pub use read::file_text;
-pub use read::read_file;
-pub use read::{Account, FileText, unreadable, whole_text};
+pub use read::{Account, WholeText, file_bytes, read_file, unreadable, whole_text};
 pub(super) use spool::{Spool, disk};
+pub use version::{FileText, Handling, Ocr, file_text, layout};
 
 const ONE: &str = "/v1/uploads/{id}";
 const SIGNED: &str = "/signed/files/{id}";

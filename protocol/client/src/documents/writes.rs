@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{BatchResults, DOCUMENTS, Reply, StoredDocument, write};
+use super::{BatchResults, DOCUMENTS, Reply, StoredDocument, WriteOptions, write};
 use crate::uploads::FILES_TIMEOUT;
 use crate::{Call, Client, List};
 
@@ -22,7 +22,7 @@ pub struct Remark {
 #[serde(rename_all = "snake_case")]
 pub enum Content {
     Text(String),
-    /// An uploaded file. A DOCX is kept with its document.
+    /// An uploaded file, which is kept with its document.
     FileId(String),
 }
 
@@ -85,8 +85,7 @@ impl<'a> Restricted<'a> {
 impl Client {
     /// Stores a document. The status of the response is 201 if it is new, and 200 if its external id exists.
     pub async fn write_document(&self, document: &DocumentWrite) -> Reply<StoredDocument> {
-        let call = write(Call::post(DOCUMENTS).json(document)?, None);
-        self.for_content(&document.content).json(call).await
+        self.write_document_with(document, WriteOptions::default()).await
     }
 
     /// Stores up to 1,000 texts in 24 MiB, all or none. A batch takes no files.
@@ -99,8 +98,11 @@ impl Client {
         &self,
         document: &DocumentWrite,
     ) -> Reply<StoredDocument> {
-        let call = write(Call::post(DOCUMENTS).json(&Restricted::of(document))?, None);
-        self.for_content(&document.content).json(call).await
+        self.write_document_with(
+            document,
+            WriteOptions { restricted: true, ..WriteOptions::default() },
+        )
+        .await
     }
 
     /// Like [`Self::write_documents`], and restricts the documents in the same step.
@@ -168,7 +170,7 @@ impl Client {
     }
 
     /// The node reads a file before it answers, which takes longer than other requests.
-    fn for_content(&self, content: &Content) -> Self {
+    pub(super) fn for_content(&self, content: &Content) -> Self {
         match content {
             Content::Text(_) => self.clone(),
             Content::FileId(_) => self.clone().with_timeout(FILES_TIMEOUT),

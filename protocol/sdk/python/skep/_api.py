@@ -68,14 +68,18 @@ from .types import (
     DeletedWebhook,
     DocumentAccess,
     DocumentBatch,
+    DocumentBlocks,
     DocumentCollection,
     DocumentDiff,
     DocumentLineage,
     DocumentResult,
+    DocumentsBlocksQuery,
     DocumentsDiffQuery,
     DocumentsExportQuery,
     DocumentsGetQuery,
     DocumentsListQuery,
+    DocumentsPageQuery,
+    DocumentsRefusedQuery,
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
     DocumentVersion,
@@ -187,6 +191,9 @@ from .types import (
     Redline,
     RedlineResults,
     RefreshSession,
+    RefusedFile,
+    RefusedFilesChanged,
+    RefusedFilesReport,
     Region,
     RegionsPreviewPromotionQuery,
     RejectedDocument,
@@ -892,6 +899,26 @@ class DocumentsApi(Resource):
         )
         return self._client.json(RedlineResults, call)
 
+    def refused(self, **query: Unpack[DocumentsRefusedQuery]) -> Pages[RefusedFile]:
+        """The files that imports could not store."""
+        call = Call("GET", "/v1/documents/refused", query=query)
+        return Pages(self._client, RefusedFile, call)
+
+    def report_refused(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RefusedFilesReport],
+    ) -> RefusedFilesChanged:
+        """List files as refused, or take them off the list."""
+        call = Call(
+            "POST",
+            "/v1/documents/refused",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(RefusedFilesChanged, call)
+
     def search(self, **query: Unpack[DocumentsSearchQuery]) -> Pages[Occurrence]:
         """Find words in all documents."""
         call = Call("GET", "/v1/documents/search", query=query)
@@ -928,7 +955,7 @@ class DocumentsApi(Resource):
         if_match: int | None = None,
         **body: Unpack[UpdateDocument],
     ) -> StoredDocument:
-        """Replace the title or the metadata of a document."""
+        """Replace the title, the metadata or the external id of a document."""
         call = Call(
             "PATCH",
             f"/v1/documents/{segment(id)}",
@@ -962,6 +989,11 @@ class DocumentsApi(Resource):
         )
         return self._client.json(DocumentAccess, call)
 
+    def blocks(self, id: str, /, **query: Unpack[DocumentsBlocksQuery]) -> DocumentBlocks:
+        """The headings, paragraphs and rows of a document, with their pages."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/blocks", query=query)
+        return self._client.json(DocumentBlocks, call)
+
     def diff(self, id: str, /, **query: Unpack[DocumentsDiffQuery]) -> DocumentDiff:
         """The redline that turns one version of a document into another."""
         call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
@@ -990,6 +1022,26 @@ class DocumentsApi(Resource):
         """The source of a document, and the steps that have made its text."""
         call = Call("GET", f"/v1/documents/{segment(id)}/lineage")
         return self._client.json(DocumentLineage, call)
+
+    def page(self, id: str, page: int, /, **query: Unpack[DocumentsPageQuery]) -> bytes:
+        """A page of the PDF or the picture that a document comes from."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
+        return self._client.content(call)
+
+    def page_to_file(
+        self,
+        id: str,
+        page: int,
+        path: FilePath,
+        /,
+        **query: Unpack[DocumentsPageQuery],
+    ) -> None:
+        """A page of the PDF or the picture that a document comes from.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
+        return save(self._client, call, path)
 
     def restore(
         self,

@@ -68,14 +68,18 @@ from .types import (
     DeletedWebhook,
     DocumentAccess,
     DocumentBatch,
+    DocumentBlocks,
     DocumentCollection,
     DocumentDiff,
     DocumentLineage,
     DocumentResult,
+    DocumentsBlocksQuery,
     DocumentsDiffQuery,
     DocumentsExportQuery,
     DocumentsGetQuery,
     DocumentsListQuery,
+    DocumentsPageQuery,
+    DocumentsRefusedQuery,
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
     DocumentVersion,
@@ -187,6 +191,9 @@ from .types import (
     Redline,
     RedlineResults,
     RefreshSession,
+    RefusedFile,
+    RefusedFilesChanged,
+    RefusedFilesReport,
     Region,
     RegionsPreviewPromotionQuery,
     RejectedDocument,
@@ -892,6 +899,26 @@ class AsyncDocumentsApi(AsyncResource):
         )
         return await self._client.json(RedlineResults, call)
 
+    def refused(self, **query: Unpack[DocumentsRefusedQuery]) -> AsyncPages[RefusedFile]:
+        """The files that imports could not store."""
+        call = Call("GET", "/v1/documents/refused", query=query)
+        return AsyncPages(self._client, RefusedFile, call)
+
+    async def report_refused(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[RefusedFilesReport],
+    ) -> RefusedFilesChanged:
+        """List files as refused, or take them off the list."""
+        call = Call(
+            "POST",
+            "/v1/documents/refused",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(RefusedFilesChanged, call)
+
     def search(self, **query: Unpack[DocumentsSearchQuery]) -> AsyncPages[Occurrence]:
         """Find words in all documents."""
         call = Call("GET", "/v1/documents/search", query=query)
@@ -928,7 +955,7 @@ class AsyncDocumentsApi(AsyncResource):
         if_match: int | None = None,
         **body: Unpack[UpdateDocument],
     ) -> StoredDocument:
-        """Replace the title or the metadata of a document."""
+        """Replace the title, the metadata or the external id of a document."""
         call = Call(
             "PATCH",
             f"/v1/documents/{segment(id)}",
@@ -962,6 +989,11 @@ class AsyncDocumentsApi(AsyncResource):
         )
         return await self._client.json(DocumentAccess, call)
 
+    async def blocks(self, id: str, /, **query: Unpack[DocumentsBlocksQuery]) -> DocumentBlocks:
+        """The headings, paragraphs and rows of a document, with their pages."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/blocks", query=query)
+        return await self._client.json(DocumentBlocks, call)
+
     async def diff(self, id: str, /, **query: Unpack[DocumentsDiffQuery]) -> DocumentDiff:
         """The redline that turns one version of a document into another."""
         call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
@@ -990,6 +1022,26 @@ class AsyncDocumentsApi(AsyncResource):
         """The source of a document, and the steps that have made its text."""
         call = Call("GET", f"/v1/documents/{segment(id)}/lineage")
         return await self._client.json(DocumentLineage, call)
+
+    async def page(self, id: str, page: int, /, **query: Unpack[DocumentsPageQuery]) -> bytes:
+        """A page of the PDF or the picture that a document comes from."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
+        return await self._client.content(call)
+
+    async def page_to_file(
+        self,
+        id: str,
+        page: int,
+        path: FilePath,
+        /,
+        **query: Unpack[DocumentsPageQuery],
+    ) -> None:
+        """A page of the PDF or the picture that a document comes from.
+
+        Writes the response to a file, whole or not at all.
+        """
+        call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
+        return await save(self._client, call, path)
 
     async def restore(
         self,

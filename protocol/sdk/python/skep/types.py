@@ -564,24 +564,6 @@ class Checked:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Citation:
-    """A sentence of a document. `text` is the document's from `start` to `end`, counted in
-    characters.
-    """
-
-    document_id: str
-    end: int
-    score: float
-    """How well it supports the answer, from 0 to 1."""
-    source: int
-    """The number by which the answer of a model refers to its passage, as `[1]`."""
-    start: int
-    text: str
-    title: str | None = None
-    version: int
-
-
-@dataclass(frozen=True, kw_only=True)
 class CitedAnswer:
     """The answer to a question."""
 
@@ -769,8 +751,12 @@ class CreateDocument(TypedDict, total=False):
     """Your own name for it. If the collection has it, the call makes the next version"""
     file_id: str | None
     """An uploaded file, instead of `text`"""
+    keep_file: bool | None
+    """With `false`, only the text of the file is kept, and its blocks"""
     metadata: Mapping[str, Any] | None
     """An object of at most 16 KiB"""
+    ocr: Literal["auto", "off", "again"] | None
+    """`auto`, the default, reads the scanned pages of a file once; `again` also of the same file"""
     restricted: bool | None
     """It exists only for its creator, admins and API keys until it is shared. `false` opens no
     document that exists
@@ -1016,6 +1002,45 @@ class DocumentBatch(TypedDict):
 
 
 @dataclass(frozen=True, kw_only=True)
+class DocumentBlock:
+    """A heading, a paragraph or another range of a text."""
+
+    body_start: int | None = None
+    """The offset after its number, bullet or signs of Markdown, if it has any."""
+    box: list[float] | None = None
+    """The left, top, right and bottom edge, as shares of the page as it is shown."""
+    cells: list[TextRange] | None = None
+    """Of a row."""
+    continues: bool | None = None
+    """It goes on with the paragraph or the table of the block before it."""
+    end: int
+    kind: str
+    """`heading`, `paragraph`, `item`, `row`, `quote`, `code`, or `margin` for the header or footer
+    of pages.
+    """
+    level: int | None = None
+    """Of a heading from 1 to 6, and of an item from 0."""
+    page: int | None = None
+    sheet: str | None = None
+    slide: int | None = None
+    start: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class DocumentBlocks:
+    """The blocks of a text, or of a part of it."""
+
+    blocks: list[DocumentBlock]
+    has_pages: bool
+    """The file with the pages of the blocks is kept, so they can be shown."""
+    markdown: bool
+    """The text has the signs of Markdown. Its fences and rules are in no block."""
+    next_start: int | None = None
+    """The `start` of the next request, if the blocks did not fit into one response."""
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class DocumentDiff:
     """The redline that turns one version into another."""
 
@@ -1076,6 +1101,17 @@ class DocumentVersion:
     version: int
 
 
+class DocumentsBlocksQuery(TypedDict, total=False):
+    version: int | None
+    """The current version if absent"""
+    start: int | None
+    """Only the blocks that end after this offset"""
+    end: int | None
+    """Only the blocks that begin before this offset"""
+    unit: Literal["char", "utf16"] | None
+    """The unit of offsets; `char` if absent"""
+
+
 class DocumentsDiffQuery(TypedDict, total=False):
     from_: int | None
     """The version before `to` if absent"""
@@ -1086,8 +1122,8 @@ class DocumentsDiffQuery(TypedDict, total=False):
 
 
 class DocumentsExportQuery(TypedDict, total=False):
-    format: Literal["docx", "html", "original"] | None
-    """`docx` if absent. `original` is the kept file of version `to`"""
+    format: Literal["docx", "html", "original", "markdown"] | None
+    """`docx` if absent. `original` is the kept file of version `to`, and `markdown` its text"""
     from_: int | None
     """The oldest kept version if absent"""
     to: int | None
@@ -1112,6 +1148,26 @@ class DocumentsListQuery(TypedDict, total=False):
     """Part of the title, in any case"""
     external_id: str | None
     """Only the document with it, in `collection` or outside of any"""
+    unread: bool | None
+    """Only documents whose file was read in part, or waits for OCR"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
+class DocumentsPageQuery(TypedDict, total=False):
+    version: int | None
+    """The current version if absent"""
+
+
+class DocumentsRefusedQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    collection: str | None
+    """Only files of this collection"""
     limit: int | None
     """Most items on the page; 50 if absent"""
     order: Literal["asc", "desc"] | None
@@ -2090,6 +2146,42 @@ class Load:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Location:
+    """The place of some words in their document and in its file. Only the fields that apply are
+    present.
+    """
+
+    last_page: int | None = None
+    """Present if they end on a later page."""
+    page: int | None = None
+    """The page of a PDF or a picture on which they begin, from 1."""
+    section: str | None = None
+    """The last heading or numbered clause up to them."""
+    sheet: str | None = None
+    slide: int | None = None
+    table_header: str | None = None
+    """The first row of their table."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Citation(Location):
+    """A sentence of a document. `text` is the document's from `start` to `end`, counted in
+    characters.
+    """
+
+    document_id: str
+    end: int
+    score: float
+    """How well it supports the answer, from 0 to 1."""
+    source: int
+    """The number by which the answer of a model refers to its passage, as `[1]`."""
+    start: int
+    text: str
+    title: str | None = None
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class Marker:
     """Response of `POST /admin/v1/shards/{id}/digest`."""
 
@@ -2218,6 +2310,7 @@ class MeterPrices(TypedDict, total=False):
     analyses: MeterPrice | None
     answers: MeterPrice | None
     documents: MeterPrice | None
+    ocr_pages: MeterPrice | None
     pages: MeterPrice | None
     redlines: MeterPrice | None
     requests: MeterPrice | None
@@ -2479,7 +2572,7 @@ class NodeEncryption:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Occurrence:
+class Occurrence(Location):
     """One occurrence of a word or phrase."""
 
     context: str
@@ -2584,7 +2677,7 @@ class PageSource:
 
 
 @dataclass(frozen=True, kw_only=True)
-class PassageHit:
+class PassageHit(Location):
     """A passage of a document. `text` is the document's from `start` to `end`, counted in
     characters.
     """
@@ -2958,6 +3051,10 @@ class PutDocumentText(TypedDict, total=False):
     """The reason for the new version; exports show it"""
     file_id: str | None
     """An uploaded file, instead of `text`"""
+    keep_file: bool | None
+    """With `false`, only the text of the file is kept, and its blocks"""
+    ocr: Literal["auto", "off", "again"] | None
+    """`auto`, the default, reads the scanned pages of a file once; `again` also of the same file"""
     text: str | None
 
 
@@ -2983,7 +3080,7 @@ class PutIdentityProvider(TypedDict):
 class PutMeterExport(TypedDict):
     customer: str
     """The id of the customer at Stripe"""
-    meters: Sequence[Literal["requests", "documents", "searches", "answers", "redlines", "pages", "analyses", "stored_mib_days"]]
+    meters: Sequence[Literal["requests", "documents", "searches", "answers", "redlines", "pages", "analyses", "stored_mib_days", "ocr_pages"]]
     """Each needs a meter at Stripe whose event is named `skep_` and the meter"""
 
 
@@ -3284,6 +3381,32 @@ class RefreshSession(TypedDict):
 
 
 @dataclass(frozen=True, kw_only=True)
+class RefusedFile:
+    """A file of which an import could store nothing, or not all rows."""
+
+    collection: str | None = None
+    created_at: str
+    external_id: str
+    """The one that its document would have."""
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefusedFilesChanged:
+    """The effect of a report on the list of refused files."""
+
+    listed: int
+    removed: int
+
+
+class RefusedFilesReport(TypedDict):
+    collection: NotRequired[str | None]
+    files: Sequence[ReportedFile]
+    restricted: NotRequired[bool | None]
+    """Only admins and API keys see these files"""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Region:
     """A region and its standby."""
 
@@ -3393,6 +3516,12 @@ class Report:
     version: str
     wire: Spoken
     """The protocol version that the cluster uses, if known, and those that this build supports."""
+
+
+class ReportedFile(TypedDict):
+    external_id: str
+    reason: NotRequired[str | None]
+    """Without it, the file is taken off the list"""
 
 
 class RequestPasswordReset(TypedDict):
@@ -3941,16 +4070,19 @@ class StoredDocument:
     note: str | None = None
     """The guesses with which its file was read. Only in the response to the request with the file.
     """
+    ocr: str | None = None
+    """For a file with scanned pages: `pending` until OCR has read them, and then `done`."""
     restricted: bool | None = None
     """The document exists only for users with a grant, for admins and for API keys."""
     sha256: str
     """Of the text in UTF-8."""
+    source_sha256: str | None = None
+    """The hash of the file that its text comes from, also if that is not kept."""
     text: str | None = None
     """Only with `text=true`."""
     title: str | None = None
     unread: list[Unread] | None = None
-    """The parts of its file that were left out. Only in the response to the request with the file.
-    """
+    """The parts of its file that were left out."""
     updated_at: str
     version: int
     """Counts from 1. It is the entity tag."""
@@ -4284,6 +4416,8 @@ class UnreadPart(TypedDict):
 
 
 class UpdateDocument(TypedDict, total=False):
+    external_id: str | None
+    """Another name, which no document of its collection has"""
     metadata: Mapping[str, Any] | None
     """An object of at most 16 KiB"""
     title: str | None

@@ -60,15 +60,19 @@ import type {
   DeletedWebhook,
   DocumentAccess,
   DocumentBatch,
+  DocumentBlocks,
   DocumentCollection,
   DocumentDiff,
   DocumentLineage,
   DocumentResult,
   DocumentVersion,
+  DocumentsBlocksQuery,
   DocumentsDiffQuery,
   DocumentsExportQuery,
   DocumentsGetQuery,
   DocumentsListQuery,
+  DocumentsPageQuery,
+  DocumentsRefusedQuery,
   DocumentsSearchOneQuery,
   DocumentsSearchQuery,
   Encryption,
@@ -179,6 +183,9 @@ import type {
   Redline,
   RedlineResults,
   RefreshSession,
+  RefusedFile,
+  RefusedFilesChanged,
+  RefusedFilesReport,
   Region,
   RegionsPreviewPromotionQuery,
   RejectedDocument,
@@ -693,6 +700,16 @@ export class DocumentsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/documents/redline', body, options });
   }
 
+  /** The files that imports could not store. */
+  refused(query: DocumentsRefusedQuery = {}, options?: CallOptions): List<RefusedFile> {
+    return new List(this.client, { method: 'GET', path: '/v1/documents/refused', query, options });
+  }
+
+  /** List files as refused, or take them off the list. */
+  reportRefused(body: RefusedFilesReport, options?: CallOptions): Promise<RefusedFilesChanged> {
+    return this.client.json({ method: 'POST', path: '/v1/documents/refused', body, options });
+  }
+
   /** Find words in all documents. */
   search(query: DocumentsSearchQuery, options?: CallOptions): List<Occurrence> {
     return new List(this.client, { method: 'GET', path: '/v1/documents/search', query, options });
@@ -708,7 +725,7 @@ export class DocumentsApi extends Resource {
     return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
-  /** Replace the title or the metadata of a document. */
+  /** Replace the title, the metadata or the external id of a document. */
   update(id: string, body: UpdateDocument = {}, options?: CallOptions): Promise<StoredDocument> {
     return this.client.json({ method: 'PATCH', path: path`/v1/documents/${id}`, body, options });
   }
@@ -724,6 +741,20 @@ export class DocumentsApi extends Resource {
       method: 'PUT',
       path: path`/v1/documents/${id}/access`,
       body,
+      options,
+    });
+  }
+
+  /** The headings, paragraphs and rows of a document, with their pages. */
+  blocks(
+    id: string,
+    query: DocumentsBlocksQuery = {},
+    options?: CallOptions,
+  ): Promise<DocumentBlocks> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/documents/${id}/blocks`,
+      query,
       options,
     });
   }
@@ -770,6 +801,41 @@ export class DocumentsApi extends Resource {
   /** The source of a document, and the steps that have made its text. */
   lineage(id: string, options?: CallOptions): Promise<DocumentLineage> {
     return this.client.json({ method: 'GET', path: path`/v1/documents/${id}/lineage`, options });
+  }
+
+  /** A page of the PDF or the picture that a document comes from. */
+  page(
+    id: string,
+    page: number,
+    query: DocumentsPageQuery = {},
+    options?: CallOptions,
+  ): Promise<Bytes> {
+    return this.client.bytes({
+      method: 'GET',
+      path: path`/v1/documents/${id}/pages/${page}`,
+      query,
+      options,
+    });
+  }
+
+  /**
+   * A page of the PDF or the picture that a document comes from.
+   *
+   * Writes the response to a file, whole or not at all.
+   */
+  pageToFile(
+    id: string,
+    page: number,
+    file: string,
+    query: DocumentsPageQuery = {},
+    options?: CallOptions,
+  ): Promise<void> {
+    return save(this.client, file, {
+      method: 'GET',
+      path: path`/v1/documents/${id}/pages/${page}`,
+      query,
+      options,
+    });
   }
 
   /** Make the text of an earlier version the next version. */

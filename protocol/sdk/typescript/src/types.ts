@@ -445,7 +445,7 @@ export interface Checked {
 /**
  * A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
  */
-export interface Citation {
+export interface Citation extends Location {
   document_id: string;
   end: number;
   /** How well it supports the answer, from 0 to 1. */
@@ -641,8 +641,12 @@ export interface CreateDocument {
   external_id?: string;
   /** An uploaded file, instead of `text` */
   file_id?: string;
+  /** With `false`, only the text of the file is kept, and its blocks */
+  keep_file?: boolean;
   /** An object of at most 16 KiB */
   metadata?: Record<string, any>;
+  /** `auto`, the default, reads the scanned pages of a file once; `again` also of the same file */
+  ocr?: 'auto' | 'off' | 'again';
   /**
    * It exists only for its creator, admins and API keys until it is shared. `false` opens no
    * document that exists
@@ -882,6 +886,42 @@ export interface DocumentBatch {
   documents: BatchDocument[];
 }
 
+/** A heading, a paragraph or another range of a text. */
+export interface DocumentBlock {
+  /** The offset after its number, bullet or signs of Markdown, if it has any. */
+  body_start?: number | null;
+  /** The left, top, right and bottom edge, as shares of the page as it is shown. */
+  box?: number[] | null;
+  /** Of a row. */
+  cells?: TextRange[];
+  /** It goes on with the paragraph or the table of the block before it. */
+  continues?: boolean;
+  end: number;
+  /**
+   * `heading`, `paragraph`, `item`, `row`, `quote`, `code`, or `margin` for the header or footer of
+   * pages.
+   */
+  kind: string;
+  /** Of a heading from 1 to 6, and of an item from 0. */
+  level?: number | null;
+  page?: number | null;
+  sheet?: string | null;
+  slide?: number | null;
+  start: number;
+}
+
+/** The blocks of a text, or of a part of it. */
+export interface DocumentBlocks {
+  blocks: DocumentBlock[];
+  /** The file with the pages of the blocks is kept, so they can be shown. */
+  has_pages: boolean;
+  /** The text has the signs of Markdown. Its fences and rules are in no block. */
+  markdown: boolean;
+  /** The `start` of the next request, if the blocks did not fit into one response. */
+  next_start?: number | null;
+  version: number;
+}
+
 /** The rules of a collection of documents. */
 export interface DocumentCollection extends Versioned {
   /** The audit records each read of its documents. */
@@ -992,6 +1032,17 @@ export interface DocumentVersion {
   version: number;
 }
 
+export interface DocumentsBlocksQuery {
+  /** The current version if absent */
+  version?: number | null | undefined;
+  /** Only the blocks that end after this offset */
+  start?: number | null | undefined;
+  /** Only the blocks that begin before this offset */
+  end?: number | null | undefined;
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16' | null | undefined;
+}
+
 export interface DocumentsDiffQuery {
   /** The version before `to` if absent */
   from?: number | null | undefined;
@@ -1002,8 +1053,8 @@ export interface DocumentsDiffQuery {
 }
 
 export interface DocumentsExportQuery {
-  /** `docx` if absent. `original` is the kept file of version `to` */
-  format?: 'docx' | 'html' | 'original' | null | undefined;
+  /** `docx` if absent. `original` is the kept file of version `to`, and `markdown` its text */
+  format?: 'docx' | 'html' | 'original' | 'markdown' | null | undefined;
   /** The oldest kept version if absent */
   from?: number | null | undefined;
   /** The current version if absent */
@@ -1028,6 +1079,26 @@ export interface DocumentsListQuery {
   title?: string | null | undefined;
   /** Only the document with it, in `collection` or outside of any */
   external_id?: string | null | undefined;
+  /** Only documents whose file was read in part, or waits for OCR */
+  unread?: boolean | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
+export interface DocumentsPageQuery {
+  /** The current version if absent */
+  version?: number | null | undefined;
+}
+
+export interface DocumentsRefusedQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** Only files of this collection */
+  collection?: string | null | undefined;
   /** Most items on the page; 50 if absent */
   limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
@@ -1995,6 +2066,23 @@ export interface Load {
   recommended_nodes: number;
 }
 
+/**
+ * The place of some words in their document and in its file. Only the fields that apply are
+ * present.
+ */
+export interface Location {
+  /** Present if they end on a later page. */
+  last_page?: number | null;
+  /** The page of a PDF or a picture on which they begin, from 1. */
+  page?: number | null;
+  /** The last heading or numbered clause up to them. */
+  section?: string | null;
+  sheet?: string | null;
+  slide?: number | null;
+  /** The first row of their table. */
+  table_header?: string | null;
+}
+
 /** Response of `POST /admin/v1/shards/{id}/digest`. */
 export interface Marker {
   applied: number;
@@ -2107,6 +2195,7 @@ export interface MeterPrices {
   analyses?: MeterPrice;
   answers?: MeterPrice;
   documents?: MeterPrice;
+  ocr_pages?: MeterPrice;
   pages?: MeterPrice;
   redlines?: MeterPrice;
   requests?: MeterPrice;
@@ -2370,7 +2459,7 @@ export interface NodeEncryption {
 export type NodeState = 'up' | 'draining' | 'drained' | 'removing' | 'down' | 'lost';
 
 /** One occurrence of a word or phrase. */
-export interface Occurrence {
+export interface Occurrence extends Location {
   /** The occurrence with `buffer` characters on each side. */
   context: string;
   /** The offset of `context` in the text. */
@@ -2463,7 +2552,7 @@ export interface PageSource {
 /**
  * A passage of a document. `text` is the document's from `start` to `end`, counted in characters.
  */
-export interface PassageHit {
+export interface PassageHit extends Location {
   document_id: string;
   end: number;
   metadata: any;
@@ -2790,6 +2879,10 @@ export interface PutDocumentText {
   comment?: string;
   /** An uploaded file, instead of `text` */
   file_id?: string;
+  /** With `false`, only the text of the file is kept, and its blocks */
+  keep_file?: boolean;
+  /** `auto`, the default, reads the scanned pages of a file once; `again` also of the same file */
+  ocr?: 'auto' | 'off' | 'again';
   text?: string;
 }
 
@@ -2816,7 +2909,7 @@ export interface PutMeterExport {
   /** The id of the customer at Stripe */
   customer: string;
   /** Each needs a meter at Stripe whose event is named `skep_` and the meter */
-  meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days')[];
+  meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days' | 'ocr_pages')[];
 }
 
 export interface PutPipeline {
@@ -3119,6 +3212,28 @@ export interface RefreshSession {
   refresh_token: string;
 }
 
+/** A file of which an import could store nothing, or not all rows. */
+export interface RefusedFile {
+  collection?: string | null;
+  created_at: string;
+  /** The one that its document would have. */
+  external_id: string;
+  reason: string;
+}
+
+/** The effect of a report on the list of refused files. */
+export interface RefusedFilesChanged {
+  listed: number;
+  removed: number;
+}
+
+export interface RefusedFilesReport {
+  collection?: string;
+  files: ReportedFile[];
+  /** Only admins and API keys see these files */
+  restricted?: boolean;
+}
+
 /** A region and its standby. */
 export interface Region {
   /**
@@ -3221,6 +3336,12 @@ export interface Report {
   version: string;
   /** The protocol version that the cluster uses, if known, and those that this build supports. */
   wire: Spoken;
+}
+
+export interface ReportedFile {
+  external_id: string;
+  /** Without it, the file is taken off the list */
+  reason?: string;
 }
 
 export interface RequestPasswordReset {
@@ -3794,16 +3915,18 @@ export interface StoredDocument {
    * The guesses with which its file was read. Only in the response to the request with the file.
    */
   note?: string | null;
+  /** For a file with scanned pages: `pending` until OCR has read them, and then `done`. */
+  ocr?: string | null;
   /** The document exists only for users with a grant, for admins and for API keys. */
   restricted?: boolean | null;
   /** Of the text in UTF-8. */
   sha256: string;
+  /** The hash of the file that its text comes from, also if that is not kept. */
+  source_sha256?: string | null;
   /** Only with `text=true`. */
   text?: string | null;
   title?: string | null;
-  /**
-   * The parts of its file that were left out. Only in the response to the request with the file.
-   */
+  /** The parts of its file that were left out. */
   unread?: Unread[] | null;
   updated_at: string;
   /** Counts from 1. It is the entity tag. */
@@ -4089,6 +4212,8 @@ export interface UnreadPart {
 }
 
 export interface UpdateDocument {
+  /** Another name, which no document of its collection has */
+  external_id?: string;
   /** An object of at most 16 KiB */
   metadata?: Record<string, any>;
   title?: string;

@@ -44,6 +44,7 @@ fn an_event_of_a_document_keeps_its_bytes() {
         updated_at: Time(0),
         external_id: None,
         files: Vec::new(),
+        reading: None,
         access: Access { is_restricted: true, ..Access::default() },
     };
     let refused = Happening::Refused { reason: "r".to_owned() };

@@ -58,8 +58,12 @@ fn add(cell: &Cell, formats: &NumberFormats, line: &mut Line) {
     let column = cell.column.min(COLUMNS_MAX);
     line.values.resize(line.values.len().max(column + 1), String::new());
     if line.values[column].is_empty() {
+        let mut shown = formats.apply(cell.style, &cell.value);
+        if formats.is_struck(cell.style) {
+            shown = Some(format!("~~{}~~", shown.as_ref().unwrap_or(&text).trim()));
+        }
         line.values[column] = text;
-        line.shown.extend(formats.apply(cell.style, &cell.value).map(|shown| (column, shown)));
+        line.shown.extend(shown.map(|shown| (column, shown)));
     } else {
         // A second cell in the same place must not replace the first.
         line.values[column].extend(["\n", &text]);

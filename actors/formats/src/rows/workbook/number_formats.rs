@@ -22,6 +22,8 @@ pub(super) struct NumberFormats {
     /// The id of the format of each style.
     ids: Vec<u32>,
     by_id: HashMap<u32, Option<Format>>,
+    /// Whether the font of each style is struck.
+    struck: Vec<bool>,
 }
 
 struct Format {
@@ -46,7 +48,17 @@ impl NumberFormats {
                 codes.get(&id).map(|code| &**code).or_else(|| ssfmt::format_code_from_id(id));
             by_id.entry(id).or_insert_with(|| code.and_then(Format::parse));
         }
-        Self { ids, by_id }
+        let is_struck = |font: Element<'_>| {
+            font.child("strike").is_some_and(|it| !it.has("val", "0") && !it.has("val", "false"))
+        };
+        let fonts: Vec<bool> = list("fonts").map(is_struck).collect();
+        let struck = list("cellXfs")
+            .map(|style| fonts.get(style.number("fontId").unwrap_or(0_usize)) == Some(&true));
+        Self { ids, by_id, struck: struck.collect() }
+    }
+
+    pub(super) fn is_struck(&self, style: usize) -> bool {
+        self.struck.get(style) == Some(&true)
     }
 
     /// The text that the sheet shows for a number or a duration. `None` leaves the value as it is.

@@ -78,7 +78,7 @@ pub(crate) fn read(
             room.take(row.line.values.iter().map(|cell| cell.len() as u64 + 1).sum())?;
             Ok(row)
         });
-        sheets.read(rows, table.merges().into_iter(), sink)?;
+        sheets.read(&name(table), rows, table.merges().into_iter(), sink)?;
     }
     if is_cut {
         sink.note(format!("rows are repeated only {REPEATED_ROWS_MAX} times in all"))?;

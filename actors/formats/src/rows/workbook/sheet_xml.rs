@@ -12,6 +12,7 @@ use super::sheets::report_missing_values;
 use crate::archive::Archive;
 use crate::content::Content;
 use crate::error::ReadError;
+use crate::ooxml::{Objects, drawing};
 use crate::rows::choice::is_wordy;
 use crate::sink::Sink;
 use crate::xml::{Element, Tree, local};
@@ -24,6 +25,7 @@ const STRINGS: &str = "sharedStrings.xml";
 const STALE: &str = "only the saved values are read, which may be out of date";
 /// Functions that give another value each time the file is opened.
 const VOLATILE: [&str; 5] = ["NOW(", "TODAY(", "RAND(", "RANDBETWEEN(", "RANDARRAY("];
+const DRAWINGS: [&str; 2] = ["xl/drawings/drawing", "xl/diagrams/data"];
 const PIVOT_CACHES: &str = "pivotCache/pivotCacheDefinition";
 /// Most words in the name of a font with its style, such as `Times New Roman,Bold Italic`.
 const FONT_WORDS_MAX: usize = 4;
@@ -63,7 +65,10 @@ pub(super) fn formats(
 }
 
 /// Accounts for all but the cells and the styles.
-pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) -> Content {
+pub(super) fn account(
+    archive: &mut Archive<impl Read + Seek>,
+    sink: &mut Sink<'_>,
+) -> Result<Content, ReadError> {
     let folder = folder(archive.names()).unwrap_or_default();
     let mut content = Content::default();
     // A sheet that is not found here counts as one of the other entries.
@@ -76,6 +81,10 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
     content.append(package::account(archive, sink, is_read));
     report_pivot_tables(archive, &mut content);
     let is_scan = sink.options.with_hidden;
+    if !is_scan {
+        read_drawings(archive, &mut content);
+    }
+    let mut has_hidden_cells = false;
     let mut used = HashSet::new();
     let mut names = archive.names().to_vec();
     names.retain(|name| is_read(name) && (is_scan || *name != strings));
@@ -84,6 +93,7 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
         let part = if name == strings { "strings in no cell" } else { "parts of sheets" };
         let text = archive.stream(&name).and_then(|xml| {
             let filter = beside_cells(xml, &mut used)?;
+            has_hidden_cells |= filter.has_hidden_cells;
             filter.report_formulas(&outline, &mut content);
             if is_scan { filter.kept_text() } else { Ok(String::new()) }
         });
@@ -92,7 +102,24 @@ pub(super) fn account(archive: &mut Archive<impl Read + Seek>, sink: &Sink<'_>) 
             Err(error) => content.leave_out(name, error),
         }
     }
-    content
+    if (has_hidden_cells || outline.has_hidden_sheets) && !is_scan {
+        sink.note("hidden rows, columns or sheets are read like the others".to_owned())?;
+    }
+    Ok(content)
+}
+
+/// Reads text boxes and diagrams.
+fn read_drawings(archive: &mut Archive<impl Read + Seek>, content: &mut Content) {
+    let mut names = archive.names().to_vec();
+    names.retain(|name| {
+        DRAWINGS.iter().any(|start| name.starts_with(start)) && name.ends_with(".xml")
+    });
+    for name in names {
+        match archive.tree(&name).map(|tree| drawing::lines(tree.top(), &mut Objects::default())) {
+            Ok(lines) => content.show("drawings", crate::flow::trimmed(&lines)),
+            Err(error) => content.leave_out(name, error),
+        }
+    }
 }
 
 /// Reports pivot tables whose saved cells the program replaces when it opens the file.
@@ -121,6 +148,7 @@ struct Outline {
     sheets: HashSet<String>,
     /// Writers that cannot compute formulas save a zero for each, and ask the program to compute them on opening.
     is_computed_on_opening: bool,
+    has_hidden_sheets: bool,
 }
 
 fn outline(archive: &mut Archive<impl Read + Seek>, folder: &str) -> Result<Outline, ReadError> {
@@ -141,7 +169,11 @@ fn outline(archive: &mut Archive<impl Read + Seek>, folder: &str) -> Result<Outl
         Some(target.strip_prefix('/').map_or_else(|| format!("{folder}{target}"), str::to_owned))
     });
     let is_computed_on_opening = book.top().all("calcPr").any(|it| is_set(it, "fullCalcOnLoad"));
-    Ok(Outline { sheets: entries.collect(), is_computed_on_opening })
+    let has_hidden_sheets = book
+        .top()
+        .all("sheet")
+        .any(|it| it.has("state", "hidden") || it.has("state", "veryHidden"));
+    Ok(Outline { sheets: entries.collect(), is_computed_on_opening, has_hidden_sheets })
 }
 
 /// Filters a sheet or the shared strings, dropping the values of cells. A sheet adds to `used` the numbers of
@@ -189,6 +221,7 @@ struct Filter {
     cell: Cell,
     has_rows: bool,
     has_formulas: bool,
+    has_hidden_cells: bool,
     /// Whether a formula calls one of [`VOLATILE`].
     is_volatile: bool,
     /// Whether a formula has no saved value.
@@ -267,7 +300,12 @@ impl Filter {
     }
 
     fn role(&mut self, start: &BytesStart<'_>, parent: Role, used: &HashSet<usize>) -> Role {
-        match (parent, local(start.name().into_inner())) {
+        let name = local(start.name().into_inner());
+        if matches!(name, "row" | "col") {
+            let hidden = start.try_get_attribute("hidden").ok().flatten();
+            self.has_hidden_cells |= hidden.is_some_and(|it| matches!(&*it.value, "1" | "true"));
+        }
+        match (parent, name) {
             // The library reads only the first list of rows.
             (Role::Kept, "sheetData") if !self.has_rows => {
                 self.has_rows = true;

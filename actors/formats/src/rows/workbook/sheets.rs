@@ -3,7 +3,7 @@
 use super::merges::{Merge, Merges, Numbered};
 use super::stacked::Stacked;
 use crate::content::Content;
-use crate::error::ReadError;
+use crate::error::{ReadError, shortened};
 use crate::packed::Room;
 use crate::rows::choice::{Layout, is_wordy};
 use crate::rows::record::Records;
@@ -23,6 +23,7 @@ pub(super) struct Sheets {
     records: Records,
     /// Bounds the copies of merged cells.
     room: Room,
+    has_several: bool,
 }
 
 impl Sheets {
@@ -35,16 +36,22 @@ impl Sheets {
             content.hide("names of sheets", name.clone());
         }
         sink.attach(content);
-        Ok(Self { records: Records::new(Layout::Sheet, sink.options), room: Room::of(0) })
+        Ok(Self {
+            records: Records::new(Layout::Sheet, sink.options),
+            room: Room::of(0),
+            has_several: names.len() > 1,
+        })
     }
 
     /// Reads the tables of one sheet.
     pub(super) fn read(
         &mut self,
+        name: &str,
         rows: impl Iterator<Item = Result<Numbered, ReadError>>,
         merges: impl Iterator<Item = Merge>,
         sink: &mut Sink<'_>,
     ) -> Result<(), ReadError> {
+        self.records.sheet = Some((shortened(name), self.has_several));
         let mut merges = Merges::new(merges);
         let rows = rows.filter(|row| !row.as_ref().is_ok_and(|row| row.line.is_blank()));
         let lines = rows.map(|row| merges.complete(row?, &mut self.room));

@@ -100,8 +100,8 @@ fn xls_gives_its_cells_and_names_the_kinds_of_parts_that_are_not_read() {
         "comments, text boxes, pictures, headers, formulas and properties, if there are any";
     assert_eq!(read("", xls(&CELLS), &scan()), [format!("Lid\nfive [{parts}]")]);
     assert_eq!(read("", xls(&CELLS), &named(&["price"])), ["five"]);
-    let other = container("WordDocument", Vec::new());
-    assert_eq!(read("", other, &scan()), ["!not text but DOC, XLS or PPT"]);
+    let other = container("PowerPoint Document", Vec::new());
+    assert_eq!(read("", other, &scan()), ["!not text but PPT, or another older file of Office"]);
 }
 
 #[test]

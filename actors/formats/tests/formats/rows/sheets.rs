@@ -2,7 +2,10 @@
 
 use std::io::{Cursor, Read as _};
 
+use structure::Place;
+
 use super::{import, named, ods, read, row, scan, workbook};
+use crate::imported::Imported;
 use crate::samples::zip;
 
 const ANOTHER: &str = "(a header below empty rows begins another table)";
@@ -167,4 +170,40 @@ fn replaced(file: &[u8], old: &str, new: &str) -> Vec<u8> {
         entries.push((entry.name().expect("a name").into_owned(), xml.replace(old, new)));
     }
     zip(&entries.iter().map(|(name, xml)| (name.as_str(), xml.as_str())).collect::<Vec<_>>())
+}
+
+#[test]
+fn a_header_of_two_rows_names_each_column_with_both() {
+    let rows =
+        ["Shop|2025||2026|", "|Plan|Actual|Plan|Actual", "Leeds|10|11|20|17", "York|30|33|40|38"];
+    let read = Imported::of(xlsx(&rows, &["A1:A2", "B1:C1", "D1:E1"]));
+    assert!(
+        read.text.starts_with(
+            "Shop: Leeds\n2025 Plan: 10\n2025 Actual: 11\n2026 Plan: 20\n2026 Actual: 17\n"
+        ),
+        "{}",
+        read.text
+    );
+}
+
+#[test]
+fn a_row_names_its_sheet() {
+    let [first, second] =
+        ["40", "55"].map(|price| sheet(&["Item|Price", &format!("Kettle|{price}")]));
+    let read = Imported::of(workbook(&[("Germany", &first), ("France", &second)], &[]));
+    assert!(read.text.ends_with("Sheet: France\nItem: Kettle\nPrice: 55"), "{}", read.text);
+    assert_eq!(read.block("55").place, Some(Place::Sheet("France".into())));
+}
+
+#[test]
+fn struck_cells_are_marked_and_hidden_ones_are_named() {
+    let styles = r#"<styleSheet><fonts><font/><font><strike/></font></fonts><cellXfs><xf fontId="0"/><xf fontId="1"/></cellXfs></styleSheet>"#;
+    let struck = r#"<row><c t="inlineStr"><is><t>Kettle</t></is></c><c s="1" t="inlineStr"><is><t>Free delivery</t></is></c></row>"#;
+    let rows = format!(
+        r#"<cols><col min="1" max="1" hidden="1"/></cols><sheetData>{}{struck}</sheetData>"#,
+        row(&["Item", "Term"])
+    );
+    let read = Imported::of(workbook(&[("One", &rows)], &[("xl/styles.xml", styles)]));
+    assert_eq!(read.text, "Item: Kettle\nTerm: ~~Free delivery~~");
+    assert!(read.said.contains("hidden"), "{}", read.said);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use client::documents::{DocumentFilter, StoredDocument};
+use client::documents::{DocumentFilter, StoredDocument, WriteOptions};
 use client::{Client, ClientError};
 
 use super::names::with_row;
@@ -18,8 +18,7 @@ pub(super) const LOOKUPS_MAX: usize = 20;
 pub(super) struct Remote<'a> {
     pub(super) client: &'a Client,
     pub(super) collection: Option<&'a str>,
-    /// Whether each document is to be restricted.
-    pub(super) restricts: bool,
+    pub(super) options: WriteOptions,
     pub(super) output: Output,
 }
 
@@ -58,10 +57,12 @@ pub(super) struct Known {
 }
 
 impl Known {
-    /// Lists the collection. If it is large and only a few files matter, looks those up instead.
+    /// Lists the collection. If it is large and only a few files matter, looks those up instead. With `seeks_renames`,
+    /// a new one among them needs the list.
     pub(super) async fn read(
         remote: Remote<'_>,
         only: Option<&[&str]>,
+        seeks_renames: bool,
     ) -> Result<Self, ClientError> {
         let mut known = Self::default();
         let mut few = only.filter(|file_ids| file_ids.len() <= LOOKUPS_MAX);
@@ -75,6 +76,8 @@ impl Known {
             }
             if let Some(file_ids) = few.take()
                 && known.look_up_all(remote, file_ids).await?
+                && (!seeks_renames
+                    || file_ids.iter().all(|&id| known.by_external_id.contains_key(id)))
             {
                 return Ok(known);
             }

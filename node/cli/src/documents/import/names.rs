@@ -46,6 +46,12 @@ impl Names {
         (!is_stream).then(|| self.id(&place))
     }
 
+    /// The id of a file in an archive.
+    pub(super) fn of_entry(&mut self, archive: &Path, inner: &Path) -> Option<String> {
+        let place = self.file(archive)?.join(inner);
+        Some(self.id(&place))
+    }
+
     /// The absolute path of a file or a folder, spelled as [`Self::place_of`] spells it.
     pub(super) fn resolve(&mut self, path: &Path) -> Option<PathBuf> {
         if self.working.join(path).is_dir() { Some(self.folder(path)) } else { self.file(path) }

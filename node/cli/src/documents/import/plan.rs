@@ -1,34 +1,28 @@
 //! Reads the files of an import and compares them with the collection. The texts that differ wait in a temporary file,
 //! so that memory holds one of them at a time although nothing is sent before all are read.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _, Write as _};
+use std::io::{self, Read as _, Write as _};
+use std::num::NonZero;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::Unread;
-use client::documents::{DocumentRole, StoredDocument};
+use client::documents::{DocumentRole, Ocr, StoredDocument, WriteOptions};
 use formats::title_of;
 use protocol::Digest;
 use protocol::documents::TEXT_CHARS_MAX;
 use serde::Serialize;
 
+use super::groups::Groups;
 use super::known::{Known, Remote};
 use super::names::with_row;
+use super::original::Original;
 use super::refusal::Refusal;
+use super::sources::{Source, Sources};
 use crate::failure::Failure;
 use crate::input::{self, Coverage, Files, Read};
-
-/// A node keeps no larger DOCX, so only its text is sent.
-const DOCX_BYTES_MAX: u64 = (32 << 20) - 1024;
-
-/// A file of the input, and its external id.
-#[derive(Debug)]
-pub(super) struct Source {
-    pub(super) path: PathBuf,
-    pub(super) id: Option<String>,
-}
 
 /// The effect of an import on a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -39,6 +33,8 @@ pub(super) enum Status {
     Unchanged,
     /// Changed or unchanged. A key that may not read cannot tell which.
     Existing,
+    /// Its file has another path.
+    Renamed,
     Deleted,
     /// The access of the document does not allow its change or its deletion.
     Refused,
@@ -52,6 +48,10 @@ pub(super) struct Entry {
     pub(super) title: Option<String>,
     pub(super) sha256: String,
     pub(super) unread: Vec<Unread>,
+    /// Its file has scanned pages, so only a node knows its unread parts.
+    pub(super) is_scan: bool,
+    /// Why a node cannot read its file.
+    pub(super) unreadable: Option<String>,
     /// The expected effect, and after sending the real one.
     pub(super) status: Status,
     /// The reason for [`Status::Refused`].
@@ -70,7 +70,7 @@ pub(super) struct Pending {
     offset: u64,
     pub(super) bytes: usize,
     /// The file to upload in place of the text.
-    pub(super) docx: Option<PathBuf>,
+    pub(super) original: Option<Original>,
 }
 
 /// A temporary file without a name, made for the first text.
@@ -89,17 +89,28 @@ pub(super) struct Plan {
     pub(super) coverage: HashMap<String, Coverage>,
     /// The documents of the collection that the input does not name.
     pub(super) others: Known,
-    restricts: bool,
+    /// Why files gave no document or lack a row, by their external ids.
+    pub(super) refused: BTreeMap<String, String>,
+    /// The external ids of the archives that were opened.
+    pub(super) archives: HashSet<String>,
+    options: WriteOptions,
 }
 
 impl Plan {
     pub(super) fn read(
         files: &Files,
-        sources: &[Source],
+        rows_per_document: NonZero<u64>,
+        Sources { files: sources, archives, left_out, .. }: &Sources,
         known: Known,
-        Remote { restricts, output, .. }: Remote<'_>,
+        Remote { options, output, .. }: Remote<'_>,
     ) -> Result<Self, Failure> {
-        let mut plan = Self { others: known, restricts, ..Self::default() };
+        let mut plan = Self {
+            others: known,
+            options,
+            archives: archives.iter().cloned().collect(),
+            ..Self::default()
+        };
+        plan.coverage.extend(left_out.iter().map(|id| (id.clone(), Coverage::Partial)));
         let mut reader = files.reader(output);
         let mut seen = HashSet::new();
         let bar = output.bar(sources.len() as u64, "reading");
@@ -108,11 +119,21 @@ impl Plan {
             if source.id.as_ref().is_some_and(|id| !seen.insert(id)) {
                 continue;
             }
-            let coverage = if files.is_plain_text(&source.path) && plan.take_same_bytes(source) {
-                Coverage::Whole
-            } else {
-                reader.read(&source.path, &mut |read| plan.add(source, read))?
+            let mut groups = Groups::of(rows_per_document);
+            let coverage = match &source.content {
+                Err(error) => reader.refuse(&source.path, error),
+                Ok(content)
+                    if files.is_plain_text(&source.path)
+                        && plan.take_same_bytes(source, content) =>
+                {
+                    Coverage::Whole
+                }
+                Ok(content) => reader.read(&source.path, content, &mut |read| {
+                    groups.add(read).map_or(Ok(()), |read| plan.add(files, source, read))
+                })?,
             };
+            groups.last().map_or(Ok(()), |read| plan.add(files, source, read))?;
+            plan.refused.extend(source.id.clone().zip(reader.refusal()));
             plan.coverage.extend(source.id.clone().map(|id| (id, coverage)));
         }
         reader.finish(plan.entries.len())?;
@@ -120,9 +141,9 @@ impl Plan {
     }
 
     /// Takes a file whose bytes are the stored text. That is several times as fast as a call of the parser process.
-    fn take_same_bytes(&mut self, source: &Source) -> bool {
+    fn take_same_bytes(&mut self, source: &Source, content: &Path) -> bool {
         let Some(id) = &source.id else { return false };
-        let is_same = |stored| self.has_its_access(stored) && has_text_of(&source.path, stored);
+        let is_same = |stored| self.has_its_access(stored) && has_text_of(content, stored);
         if !self.others.by_external_id.get(id).is_some_and(is_same) {
             return false;
         }
@@ -131,12 +152,28 @@ impl Plan {
         true
     }
 
-    fn has_its_access(&self, stored: &StoredDocument) -> bool {
-        !self.restricts || stored.restricted == Some(true)
+    /// `sha256` is that of the text as the command reads it.
+    fn has_its_content(
+        &self,
+        stored: &StoredDocument,
+        sha256: &str,
+        original: Option<&Original>,
+        is_scan: bool,
+    ) -> bool {
+        let has_file =
+            original.is_none_or(|it| it.is_with(stored, self.options.keep_file != Some(false)));
+        if stored.ocr.is_some() && original.is_some_and(|it| it.is_source_of(stored)) {
+            return has_file && self.options.ocr != Some(Ocr::Again);
+        }
+        has_file && stored.sha256 == sha256 && !is_scan
     }
 
-    fn add(&mut self, source: &Source, read: Read) -> Result<(), Failure> {
-        let Read { document: read, row, has_own_id, unread, .. } = read;
+    fn has_its_access(&self, stored: &StoredDocument) -> bool {
+        !self.options.restricted || stored.restricted == Some(true)
+    }
+
+    fn add(&mut self, files: &Files, source: &Source, read: Read) -> Result<(), Failure> {
+        let Read { document: read, row, has_own_id, is_scan, unread, .. } = read;
         if read.content.chars().count() > TEXT_CHARS_MAX {
             return Err(Failure::failed(format!(
                 "{} has more than {TEXT_CHARS_MAX} characters; nothing was stored",
@@ -147,17 +184,16 @@ impl Plan {
         let stored = external_id.as_ref().and_then(|id| self.others.by_external_id.remove(id));
         let title = (stored.is_none() || has_own_id).then(|| title_of(&read.id));
         let sha256 = Digest::of(&read.content).to_string();
-        let is_file = row.is_none() && source.id.is_some();
-        let docx = if is_file { docx_sha256(&source.path) } else { Ok(None) };
-        let docx = docx.map_err(|error| input::failure(&source.path, error))?;
+        let content = source.content.as_ref().ok().filter(|_| row.is_none() && source.id.is_some());
+        let original = content
+            .map_or(Ok(None), |content| Original::of(files, &source.path, content, &read.content));
+        let original = original.map_err(|error| input::failure(&source.path, error))?;
         let status = match &stored {
             None => Status::Created,
             Some(stored) => {
-                let kept = stored.file.as_ref().map(|file| &file.sha256);
-                let is_same = stored.sha256 == sha256
+                let is_same = self.has_its_content(stored, &sha256, original.as_ref(), is_scan)
                     && self.has_its_access(stored)
-                    && (title.is_none() || title == stored.title)
-                    && (docx.is_none() || docx.as_ref() == kept);
+                    && (title.is_none() || title == stored.title);
                 if is_same { Status::Unchanged } else { Status::Changed }
             }
         };
@@ -166,14 +202,15 @@ impl Plan {
         let mut pending = None;
         if status != Status::Unchanged && !is_refused {
             let offset = self.spool.push(&read.content).map_err(spool_failure)?;
-            let docx = docx.map(|_| source.path.clone());
-            pending = Some(Pending { offset, bytes: read.content.len(), docx });
+            pending = Some(Pending { offset, bytes: read.content.len(), original });
         }
         self.entries.push(Entry {
             external_id,
             title,
             sha256,
             unread,
+            is_scan,
+            unreadable: None,
             status: if is_refused { Status::Refused } else { status },
             refusal: is_refused.then_some(Refusal::ReadOnly),
             pending,
@@ -193,6 +230,8 @@ impl Entry {
             title: None,
             sha256: document.sha256.clone(),
             unread: Vec::new(),
+            is_scan: false,
+            unreadable: None,
             status,
             refusal: None,
             pending: None,
@@ -245,18 +284,4 @@ fn has_text_of(path: &Path, document: &StoredDocument) -> bool {
         Some(bytes)
     };
     read().is_some_and(|bytes| Digest::of(bytes).to_string() == document.sha256)
-}
-
-/// The hash of a file, if it is a DOCX that a node keeps.
-fn docx_sha256(path: &Path) -> io::Result<Option<String>> {
-    let mut file = File::open(path)?;
-    let mut bytes = Vec::new();
-    (&file).take(2).read_to_end(&mut bytes)?;
-    if bytes != b"PK" || file.metadata()?.len() > DOCX_BYTES_MAX {
-        return Ok(None);
-    }
-    bytes.clear();
-    file.rewind()?;
-    file.take(DOCX_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(formats::is_docx(io::Cursor::new(&bytes)).then(|| Digest::of(&bytes).to_string()))
 }

@@ -12,15 +12,27 @@ use super::known::Remote;
 use super::names::{Names, file_of_row};
 use super::plan::{Entry, Plan, Status};
 use super::refusal::Refusal;
+use super::sources::is_archive;
 use crate::documents::calls::patiently;
 use crate::failure::Failure;
 use crate::input::Coverage;
 
 const DELETIONS_AT_ONCE: usize = 8;
 
-/// Takes the documents to delete out of the others of a plan. `roots` are the resolved paths of the command.
-pub(super) fn gone(plan: &mut Plan, names: &Names, roots: &[PathBuf]) -> Vec<Entry> {
+/// Decides whether the file with an external id is missing. `roots` are the resolved paths of the command.
+pub(super) fn missing<'a>(
+    plan: &Plan,
+    names: &'a Names,
+    roots: &'a [PathBuf],
+) -> impl Fn(&str) -> bool + use<'a> {
     let roots: HashSet<&Path> = roots.iter().map(PathBuf::as_path).collect();
+    let opened: HashSet<PathBuf> =
+        plan.archives.iter().filter_map(|id| names.place_of(id)).collect();
+    move |file_id| names.place_of(file_id).is_some_and(|place| is_missing(&place, &roots, &opened))
+}
+
+/// Takes the documents to delete out of the others of a plan.
+pub(super) fn gone(plan: &mut Plan, is_missing: impl Fn(&str) -> bool) -> Vec<Entry> {
     let is_gone = |id: &str| {
         let file_of_row = file_of_row(id);
         let file_id = file_of_row.unwrap_or(id);
@@ -29,7 +41,7 @@ pub(super) fn gone(plan: &mut Plan, names: &Names, roots: &[PathBuf]) -> Vec<Ent
             // A table may have lost its last row, but a letter without text may be a scan of the same letter.
             Some(Coverage::Empty) => file_of_row.is_some(),
             Some(Coverage::Partial) => false,
-            None => names.place_of(file_id).is_some_and(|place| is_missing(&place, &roots)),
+            None => is_missing(file_id),
         }
     };
     let gone = plan.others.by_external_id.extract_if(.., |id, _| is_gone(id));
@@ -75,13 +87,15 @@ pub(super) async fn foresee(remote: Remote<'_>, gone: &mut [Entry]) -> Result<()
 
 /// Whether a file was below one of the roots and no longer exists. The walk through a folder leaves out hidden names and
 /// links, so only the file system can tell. The target of a broken link may be a disk that is not mounted.
-fn is_missing(place: &Path, roots: &HashSet<&Path>) -> bool {
+fn is_missing(place: &Path, roots: &HashSet<&Path>, opened: &HashSet<PathBuf>) -> bool {
     if !place.ancestors().skip(1).any(|folder| roots.contains(folder)) {
         return false;
     }
     for path in place.ancestors() {
         match path.symlink_metadata() {
             Ok(found) if path == place => return found.is_dir(),
+            // An archive that was damaged or left out may still have the file.
+            Ok(_) if is_archive(path) && path.is_file() => return opened.contains(path),
             Ok(_) => return path.exists(),
             Err(error)
                 if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
@@ -154,7 +168,9 @@ mod tests {
                 .insert((*id).to_owned(), serde_json::from_value(document).unwrap());
         }
         let names = Names::new(top.clone(), None).unwrap();
-        let gone = gone(&mut plan, &names, &[top.join("docs")]);
+        let roots = [top.join("docs")];
+        let is_missing = missing(&plan, &names, &roots);
+        let gone = gone(&mut plan, is_missing);
         gone.into_iter().filter_map(|entry| entry.external_id).collect()
     }
 

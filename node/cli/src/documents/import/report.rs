@@ -8,9 +8,11 @@ use serde::Serialize;
 
 use super::plan::{Entry, Plan, Status};
 use super::refusal::Refusal;
+use crate::documents::files::is_pending;
 use crate::failure::{Exit, Failure};
 use crate::input;
 use crate::output::Output;
+use crate::unread::Report;
 
 /// A document in the output.
 #[derive(Serialize)]
@@ -34,7 +36,8 @@ enum Row {
 impl Row {
     fn whole(mut entry: Entry) -> Self {
         let Some(document) = entry.document.take() else { return Self::brief(entry) };
-        let document = Box::new(StoredDocument { unread: Some(entry.unread), ..document });
+        let document =
+            Box::new(StoredDocument { unread: document.unread.or(Some(entry.unread)), ..document });
         Self::Whole { document, status: entry.status }
     }
 
@@ -55,10 +58,28 @@ pub(super) fn results(mut entries: Vec<Entry>, output: Output) -> io::Result<()>
     let counts = counts(&entries);
     entries.retain(|entry| entry.refusal.is_none());
     let summary = format!("{} of {all} documents are stored: {counts}", of_input(&entries));
+    let waiting = scans(&entries, output);
     let rows: Vec<_> = entries.into_iter().map(Row::whole).collect();
     output.items(&rows, &["id", "version", "characters", "collection", "title", "status"])?;
     output.note(&summary);
+    if waiting > 0 {
+        output.note(&format!("{waiting} of them wait for OCR, and are `pending` in `skep documents unread` until they are read"));
+    }
     Ok(())
+}
+
+/// Prints the unread parts of the scans that wait for no OCR, and counts the others.
+fn scans(entries: &[Entry], output: Output) -> usize {
+    let all = entries
+        .iter()
+        .filter(|entry| entry.is_scan)
+        .filter_map(|entry| Some((entry, entry.document.as_ref()?)));
+    let (waiting, read): (Vec<_>, Vec<_>) = all.partition(|(_, document)| is_pending(document));
+    for (entry, document) in read {
+        let name = entry.external_id.as_ref().unwrap_or(&document.id);
+        Report::default().print(name, document.unread.as_ref().unwrap_or(&entry.unread), output);
+    }
+    waiting.len()
 }
 
 /// Prints the path and the reason of each refused document on stderr, and returns these lines.
@@ -96,12 +117,16 @@ fn counts(entries: &[Entry]) -> String {
         0 => String::new(),
         existing => format!(", {existing} existing (changed or not)"),
     };
+    let renamed = match count(Status::Renamed) {
+        0 => String::new(),
+        renamed => format!(", {renamed} renamed"),
+    };
     let refused = match count(Status::Refused) {
         0 => String::new(),
         refused => format!(", {refused} refused"),
     };
     format!(
-        "{} created, {} changed, {} unchanged, {} deleted{existing}{refused}",
+        "{} created, {} changed, {} unchanged, {} deleted{renamed}{existing}{refused}",
         count(Status::Created),
         count(Status::Changed),
         count(Status::Unchanged),

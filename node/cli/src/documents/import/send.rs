@@ -1,7 +1,6 @@
-//! Sends the documents of an import that differ: texts in batches, and each DOCX as an upload.
+//! Sends the documents of an import that differ: texts in batches, and each other file as an upload.
 
 use std::collections::HashMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::documents::{BatchResult, Content, DocumentWrite, StoredDocument, WriteStatus};
@@ -12,11 +11,12 @@ use indicatif::ProgressBar;
 use protocol::documents::BATCH_DOCUMENTS_MAX;
 
 use super::known::{LOOKUPS_MAX, Remote};
+use super::original::Original;
 use super::plan::{Entry, Pending, Spool, Status};
 use super::refusal::Refusal;
-use crate::documents::calls::{needing, patiently, with_upload};
+use crate::documents::calls::{needing, patiently, unreadable, with_upload};
 use crate::documents::printable;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::input;
 
 /// Bytes of the texts of a batch. In JSON they fit into 24 MiB, unless most of them are control characters.
@@ -40,6 +40,8 @@ struct Size {
 enum Unsent {
     /// One document is the cause, so the import goes on.
     Refused(Refusal),
+    /// The node cannot read the file, for this reason.
+    Unreadable(String),
     Failed(Failure),
 }
 
@@ -60,13 +62,24 @@ pub(super) struct Sender<'a> {
     pub(super) remote: Remote<'a>,
     pub(super) spool: &'a Spool,
     pub(super) bar: ProgressBar,
+    pub(super) skips_unreadable: bool,
 }
 
 impl Sender<'_> {
+    /// Sends the first file that has only scanned pages. If no node can read it, the import ends with nothing stored.
+    pub(super) async fn first_scan(&self, entries: &mut [Entry]) -> Result<(), Failure> {
+        let is_first = |entry: &&mut Entry| {
+            entry.status != Status::Renamed
+                && entry.pending.as_ref().is_some_and(|it| it.bytes == 0)
+        };
+        let Some(first) = entries.iter_mut().find(is_first) else { return Ok(()) };
+        Box::pin(self.single(first)).await
+    }
+
     /// Sends texts in batches, and then the files.
     pub(super) async fn in_batches(&self, entries: &mut [Entry]) -> Result<(), Failure> {
         let is_text =
-            |entry: &&mut Entry| entry.pending.as_ref().is_some_and(|it| it.docx.is_none());
+            |entry: &&mut Entry| entry.pending.as_ref().is_some_and(|it| it.original.is_none());
         let mut texts: Vec<_> = entries.iter_mut().filter(is_text).collect();
         let mut size = Size { documents: BATCH_DOCUMENTS_MAX, bytes: BATCH_BYTES_MAX };
         let mut paced = FIRST_BATCH_DOCUMENTS;
@@ -79,7 +92,7 @@ impl Sender<'_> {
             let began = Instant::now();
             let stored = match self.batch(&mut texts[sent..sent + count], &mut size).await {
                 Ok(stored) => stored,
-                Err(Unsent::Refused(_)) => {
+                Err(Unsent::Refused(_) | Unsent::Unreadable(_)) => {
                     narrowed = count / 2;
                     continue;
                 }
@@ -120,8 +133,8 @@ impl Sender<'_> {
                 entry.pending.as_ref().map(|pending| self.spool.text(pending)).transpose()?;
             documents.push(self.document(entry, Content::Text(text.unwrap_or_default())));
         }
-        let Remote { client, restricts, output, .. } = self.remote;
-        let send = || match restricts {
+        let Remote { client, options, output, .. } = self.remote;
+        let send = || match options.restricted {
             true => client.write_restricted_documents(&documents).left_future(),
             false => client.write_documents(&documents).right_future(),
         };
@@ -155,8 +168,8 @@ impl Sender<'_> {
 
     async fn single(&self, entry: &mut Entry) -> Result<(), Failure> {
         let Some(pending) = &entry.pending else { return Ok(()) };
-        let sent = match &pending.docx {
-            Some(path) => Box::pin(self.file(entry, pending, path)).await,
+        let sent = match &pending.original {
+            Some(original) => Box::pin(self.file(entry, pending, original)).await,
             None => Box::pin(self.text(entry, pending)).await,
         };
         let stored = match sent {
@@ -166,9 +179,11 @@ impl Sender<'_> {
                 self.bar.inc(1);
                 return Ok(());
             }
+            Err(Unsent::Unreadable(reason)) => return self.leave_out(entry, reason),
             Err(Unsent::Failed(failure)) => return Err(failure),
         };
         entry.status = match entry.version {
+            _ if entry.status == Status::Renamed => Status::Renamed,
             _ if stored.meta.status == 201 => Status::Created,
             Some(before) if before == stored.version => Status::Unchanged,
             Some(_) => Status::Changed,
@@ -182,25 +197,70 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Stores a DOCX, or its text if the key or the plan refuses the upload.
+    fn leave_out(&self, entry: &mut Entry, reason: String) -> Result<(), Failure> {
+        let line =
+            printable(&format!("{}: {reason}", entry.external_id.as_deref().unwrap_or_default()));
+        if !self.skips_unreadable {
+            return Err(Failure::new(Exit::NotText, line)
+                .with_hint("correct this, or leave it out with --skip-unreadable"));
+        }
+        self.bar.suspend(|| self.remote.output.note(&format!("left out: {line}")));
+        entry.pending = None;
+        entry.unreadable = Some(reason);
+        Ok(())
+    }
+
+    /// Stores a file, or its text if the key or the plan refuses the upload.
     async fn file(
         &self,
         entry: &Entry,
         pending: &Pending,
-        path: &Path,
+        original: &Original,
     ) -> Result<Answer<StoredDocument>, Unsent> {
         let Remote { client, output, .. } = self.remote;
+        let say = |note: &str| {
+            self.bar.suspend(|| {
+                output.note(&printable(&format!("{}: {note}", original.path.display())))
+            })
+        };
         let store = async |id: &str| self.write(entry, Content::FileId(id.to_owned())).await;
-        match with_upload(client, output, path, input::bytes(path)?.into(), store).await {
-            Ok(stored) => Ok(stored),
-            Err(error) if matches!(error.status(), Some(402 | 403 | 413)) => {
-                let stored = Box::pin(self.text(entry, pending)).await?;
-                let note =
-                    format!("{}: the file is not kept, only its text: {error}", path.display());
-                self.bar.suspend(|| output.note(&printable(&note)));
+        match with_upload(
+            client,
+            output,
+            &original.path,
+            input::bytes(&original.content)?.into(),
+            store,
+        )
+        .await
+        {
+            Ok(stored) => {
+                // The command has printed the other notes when it read the file itself.
+                stored
+                    .note
+                    .iter()
+                    .flat_map(|all| all.split("; "))
+                    .filter(|note| note.contains("not kept"))
+                    .for_each(say);
                 Ok(stored)
             }
-            Err(error) => Err(error.into()),
+            Err(error) if unreadable(&error).is_some() => {
+                Err(Unsent::Unreadable(unreadable(&error).unwrap_or_default().to_owned()))
+            }
+            Err(error)
+                if !matches!(error.status(), Some(402 | 403 | 413))
+                    || Refusal::of_write(&error).is_some() =>
+            {
+                Err(error.into())
+            }
+            // Without its scanned pages, the text would replace one that OCR has read.
+            Err(error) if entry.is_scan => {
+                Err(Unsent::Unreadable(format!("its scanned pages need an upload: {error}")))
+            }
+            Err(error) => {
+                let stored = Box::pin(self.text(entry, pending)).await?;
+                say(&format!("the file is not kept, only its text: {error}"));
+                Ok(stored)
+            }
         }
     }
 
@@ -223,12 +283,12 @@ impl Sender<'_> {
         if matches!(document.content, Content::FileId(_)) && document.title.is_none() {
             document.title = entry.document.as_ref().and_then(|stored| stored.title.clone());
         }
-        let Remote { client, restricts, output, .. } = self.remote;
-        let send = || match restricts {
-            true => client.write_restricted_document(&document).left_future(),
-            false => client.write_document(&document).right_future(),
-        };
-        patiently(output, send).await
+        let Remote { client, mut options, output, .. } = self.remote;
+        if let Content::Text(_) = document.content {
+            options.keep_file = None;
+            options.ocr = None;
+        }
+        patiently(output, || client.write_document_with(&document, options)).await
     }
 
     fn document(&self, entry: &Entry, content: Content) -> DocumentWrite {

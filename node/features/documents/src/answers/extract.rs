@@ -139,5 +139,6 @@ pub(super) fn cite(hit: &Hit, sentence: &Sentence) -> Citation {
         text,
         score: sentence.support,
         source: sentence.source + 1,
+        location: hit.spots.location(&sentence.bytes),
     }
 }

@@ -33,7 +33,7 @@ impl FromShape for Batch {
             object.unsupported("file_id", "a batch takes texts; send a file to POST /v1/documents");
             let labelled = labelled(object);
             let origin = Origin { remark: remark(object), ..Origin::default() };
-            Some(NewDocument { text: object.required("text", text)?, origin, ..labelled? })
+            Some(NewDocument { text: object.required("text", text)?, origin, ..labelled })
         };
         let documents = object.required("documents", |all| {
             all.excess_is_413()

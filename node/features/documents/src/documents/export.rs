@@ -1,4 +1,5 @@
-//! `/v1/documents/{id}/export`: the changes between two versions for Word or a browser, or the original file.
+//! `/v1/documents/{id}/export`: the changes between two versions for Word or a browser, Markdown, or the original
+//! file.
 
 use axum::Extension;
 use axum::body::Bytes;
@@ -20,8 +21,9 @@ use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Parameters, Query};
 
+use super::blocks::{self, Structured};
 use super::granted::Granted;
-use super::history::DIFFS;
+use super::history::{DIFFS, text_at};
 use super::{NUMBER_MAX, Named, content_of, stored_document};
 
 mod clauses;
@@ -47,16 +49,21 @@ struct ExportQuery {
 enum Format {
     Docx,
     Html,
+    Markdown,
     Original,
 }
 
 impl FromQuery for ExportQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
-        let formats =
-            [("docx", Format::Docx), ("html", Format::Html), ("original", Format::Original)];
+        let formats = [
+            ("docx", Format::Docx),
+            ("html", Format::Html),
+            ("original", Format::Original),
+            ("markdown", Format::Markdown),
+        ];
         let format = parameters.one_of("format", &formats).unwrap_or(Format::Docx);
         let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
-        parameters.about("format", "`docx` if absent. `original` is the kept file of version `to`");
+        parameters.about("format", "`docx` if absent. `original` is the kept file of version `to`, and `markdown` its text");
         parameters.about("from", "The oldest kept version if absent");
         parameters.about("to", "The current version if absent");
         Some(Self { format, from, to })
@@ -72,7 +79,7 @@ pub(super) fn operations() -> Operations {
     params(("id" = String, Path, description = "The document"), Query<ExportQuery>),
     responses((status = 200, description = "The file",
             content((inline(Binary) = "application/vnd.openxmlformats-officedocument.wordprocessingml.document"),
-                (String = "text/html")),
+                (String = "text/html"), (String = "text/markdown"), (inline(Binary) = "application/octet-stream")),
             headers(("Content-Disposition" = String, description = "The name of the file"),
                 ("Skep-Formatting" = String, description = "Of `docx`: `kept`, `partial` or `plain`"),
                 ("Skep-Note" = String, description = "How the file differs from an exact redline, if it does"))),
@@ -96,6 +103,7 @@ async fn get(
     }
     let download = match wanted.format {
         Format::Original => original(&app, tenant, &document, to).await?,
+        Format::Markdown => markdown(&app, tenant, &document, to).await?,
         Format::Docx | Format::Html => tracked(&app, tenant, &document, wanted).await?,
     };
     viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
@@ -108,11 +116,43 @@ async fn original(
     document: &Document,
     version: u64,
 ) -> Result<Download, Problem> {
-    let kept = document.file_of(version).ok_or_else(Problem::not_found)?;
+    // A restored version comes from an earlier file than the newest one.
+    let source = match text_at(app, tenant, document, version).await {
+        Ok(text) if text.blocks.is_some() => {
+            blocks::source(&Structured::of(app, tenant, text).await?.structure)
+        }
+        Err(problem) if problem.code().meaning().retryable => return Err(problem),
+        Ok(_) | Err(_) => None,
+    };
+    let kept =
+        source.map_or_else(|| document.file_of(version), |it| document.file_with(&it.sha256));
+    let kept = kept.ok_or_else(Problem::not_found)?;
     let _memory = memory::for_read(tenant, kept.file.blob.bytes as usize).await?;
     let bytes = content(app, tenant, document, &kept.file).await?;
     let name = kept.file.name.clone().unwrap_or_else(|| title(document));
-    Ok(Download { kind: Kind::Original, name, bytes, notes: Vec::new() })
+    let kind = if kept.file.is_other_format {
+        Kind::Other(formats::media_type(&bytes))
+    } else {
+        Kind::Original
+    };
+    Ok(Download { kind, name, bytes, notes: Vec::new() })
+}
+
+async fn markdown(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    version: u64,
+) -> Result<Download, Problem> {
+    let read = Structured::of(app, tenant, text_at(app, tenant, document, version).await?).await?;
+    let written = compute(read.text.len(), move || read.structure.markdown(&read.text));
+    let name = download::name(&title(document), version, version);
+    Ok(Download {
+        kind: Kind::Markdown,
+        name,
+        bytes: written.await.map_err(internal)?.into(),
+        notes: Vec::new(),
+    })
 }
 
 async fn tracked(
@@ -145,12 +185,12 @@ async fn tracked(
     let grant = app.grant(tenant, Demand::default()).await?;
     let mut file = Bytes::new();
     let mut file_text = None;
-    if let Some(kept) = document.file_of(from) {
+    if let Some(kept) = document.docx_of(from) {
         file = content(app, tenant, document, &kept.file).await?;
         // The file is read again, because its version may be gone and the reader may have changed.
         let items =
             parsers::read(grant, parsers::Content::Memory(file.clone()), Options::default());
-        file_text = Some(whole_text(items, "").await?.0);
+        file_text = Some(whole_text(items, "").await?.text);
     }
     let compare = move || {
         let untracked = file_text.and_then(|text| compose::difference(&text, &history.old));

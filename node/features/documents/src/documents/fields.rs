@@ -4,7 +4,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use base::grant::Grant;
 use formats::{TITLE_CHARS_MAX, title_of};
-use jobs::uploads::{Account, FileText, file_text};
+use jobs::uploads::{Account, FileText, Handling, Ocr, file_text};
 use protocol::documents::{
     Change, EXTERNAL_ID_CHARS_MAX, NewDocument, Origin, Remark, TEXT_CHARS_MAX, Update,
 };
@@ -45,7 +45,7 @@ impl FromShape for Create {
     const BODY_BYTES_MAX: usize = DOCUMENTS_BODY_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        Some(Self { document: labelled(object)?, content: PutText::from_shape(object)? })
+        Some(Self { document: labelled(object), content: PutText::from_shape(object)? })
     }
 }
 
@@ -65,13 +65,9 @@ impl Create {
 }
 
 /// Reads the fields of a new document apart from its content.
-pub(super) fn labelled(object: &mut Object<'_, '_>) -> Option<NewDocument> {
-    let Patch(Update { title, metadata, .. }) = Patch::from_shape(object)?;
-    let external_id = object.optional("external_id", |id| {
-        id.about("Your own name for it. If the collection has it, the call makes the next version")
-            .text(1..=EXTERNAL_ID_CHARS_MAX)
-    });
-    check_title(object, "external_id", external_id.as_deref());
+pub(super) fn labelled(object: &mut Object<'_, '_>) -> NewDocument {
+    let about = "Your own name for it. If the collection has it, the call makes the next version";
+    let Update { title, metadata, external_id, .. } = labels(object, about);
     let collection = collection(object);
     let is_restricted = object.optional("restricted", |flag| {
         flag.about("It exists only for its creator, admins and API keys until it is shared. `false` opens no document that exists")
@@ -79,7 +75,7 @@ pub(super) fn labelled(object: &mut Object<'_, '_>) -> Option<NewDocument> {
     });
     let is_restricted = is_restricted.unwrap_or(false);
     let empty = NewDocument::new(new_id(), String::new());
-    Some(NewDocument { title, collection, metadata, external_id, is_restricted, ..empty })
+    NewDocument { title, collection, metadata, external_id, is_restricted, ..empty }
 }
 
 /// Refuses a precondition on a write by external id, so that no client relies on one that is ignored.
@@ -100,6 +96,7 @@ pub(super) fn check_unconditional<'a>(
 pub(super) struct PutText {
     text: Option<String>,
     file_id: Option<String>,
+    handling: Handling,
     remark: Remark,
 }
 
@@ -118,7 +115,16 @@ impl FromShape for PutText {
         let text = object.optional("text", text);
         let file_id = object
             .optional("file_id", |id| id.about("An uploaded file, instead of `text`").text(1..=64));
-        Some(Self { text, file_id, remark: remark(object) })
+        let keeps_file = object.optional("keep_file", |flag| {
+            flag.about("With `false`, only the text of the file is kept, and its blocks").boolean()
+        });
+        let ocr = object.optional("ocr", |ocr| {
+            ocr.about("`auto`, the default, reads the scanned pages of a file once; `again` also of the same file")
+                .one_of(&[("auto", Ocr::Auto), ("off", Ocr::Off), ("again", Ocr::Again)])
+        });
+        let handling =
+            Handling { keeps_file: keeps_file.unwrap_or(true), ocr: ocr.unwrap_or(Ocr::Auto) };
+        Some(Self { text, file_id, handling, remark: remark(object) })
     }
 }
 
@@ -137,18 +143,16 @@ impl PutText {
         let knows_uploads = app.check_protocol(ProtocolRange::PROTECTION).is_ok();
         let upload = self.file_id.as_deref().filter(|_| knows_uploads);
         let upload = upload.and_then(|id| RecordKey::parse(id).ok());
-        let FileText { name, text, account, docx } = match (self.text, self.file_id, grant) {
-            (Some(text), None, _) => {
-                FileText { name: None, text, account: Account::default(), docx: None }
-            }
+        let FileText { name, text, account, origin } = match (self.text, self.file_id, grant) {
+            (Some(text), None, _) => FileText { text, ..FileText::default() },
             (None, Some(id), Some(grant)) => {
                 let viewpoint = caller.viewpoint(app).await?;
-                file_text(app, &viewpoint, grant, &id).await?
+                file_text(app, &viewpoint, grant, &id, self.handling).await?
             }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),
         };
         caller.check_size(1, text.len() as u64)?;
-        let origin = Origin { remark: self.remark, file: docx, upload };
+        let origin = Origin { remark: self.remark, upload, ..origin };
         Ok(Content { text, origin, file_name: name, account })
     }
 }
@@ -172,10 +176,19 @@ pub(super) struct Patch(pub(super) Update);
 
 impl FromShape for Patch {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let title = object.optional("title", |title| title.text(0..=TITLE_CHARS_MAX));
-        check_title(object, "title", title.as_deref());
-        Some(Self(Update { title, metadata: metadata(object, "metadata"), ..Update::default() }))
+        Some(Self(labels(object, "Another name, which no document of its collection has")))
     }
+}
+
+/// Reads `title`, `metadata` and `external_id`, which has this description.
+fn labels(object: &mut Object<'_, '_>, about: &'static str) -> Update {
+    let title = object.optional("title", |title| title.text(0..=TITLE_CHARS_MAX));
+    check_title(object, "title", title.as_deref());
+    let metadata = metadata(object, "metadata");
+    let external_id =
+        object.optional("external_id", |id| id.about(about).text(1..=EXTERNAL_ID_CHARS_MAX));
+    check_title(object, "external_id", external_id.as_deref());
+    Update { title, metadata, external_id, ..Update::default() }
 }
 
 /// A body that has only a text.

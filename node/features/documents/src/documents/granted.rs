@@ -28,7 +28,10 @@ impl<const S: u8> FromRequestParts<App> for Granted<S> {
         };
         let caller = user_without_scope::<S>(parts, app, &refusal).await?;
         let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
-        let Ok(Segments((id,))) = path else { return Err(refusal) };
+        let of_page = Segments::<(DocumentId, u32)>::from_request_parts(parts, app).await;
+        let Ok(id) = path.map(|it| it.0.0).or_else(|_| of_page.map(|it| it.0.0)) else {
+            return Err(refusal);
+        };
         if has_grant(app, &caller, id).await? { Ok(Self(caller)) } else { Err(refusal) }
     }
 }

@@ -9,9 +9,11 @@ use axum::Extension;
 use axum::response::IntoResponse;
 use base::shares::{Permit, Pool, compute};
 use protocol::documents::{
-    Change, Document, Splice, TEXT_CHARS_MAX, Unit, Update, Version, WHOLE_TEXT_EVERY,
+    Change, Document, Layout, Origin, Splice, TEXT_CHARS_MAX, Unit, Update, Version,
+    WHOLE_TEXT_EVERY,
 };
 use protocol::features::Feature;
+use protocol::jobs::Blob;
 use protocol::{TenantId, Time};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
@@ -23,6 +25,7 @@ use web::memory::{self, READ_WAIT};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read, Segments};
 
+use super::blocks::{self, Structured};
 use super::granted::Granted;
 use super::redline::CHANGES_MAX;
 use super::write::Request;
@@ -36,6 +39,8 @@ pub(super) static DIFFS: LazyLock<Pool> = LazyLock::new(|| Pool::new("diffs", 2,
 #[derive(Debug)]
 pub struct TextAt {
     pub text: String,
+    /// Its blocks, unless they are inferred.
+    pub blocks: Option<Blob>,
     pub written_at: Time,
     /// Counts the text until it is dropped.
     pub memory: Option<Permit>,
@@ -60,15 +65,22 @@ pub async fn text_at(
     if version == document.version {
         let memory = memory::for_read(tenant, document.text.blob.bytes as usize).await?;
         let text = content_of(document.id, blobs.text(document.text.blob).await)?;
-        return Ok(TextAt { text, written_at: document.updated_at, memory });
+        return Ok(TextAt {
+            text,
+            blocks: document.blocks(),
+            written_at: document.updated_at,
+            memory,
+        });
     }
     let whole = version.next_multiple_of(WHOLE_TEXT_EVERY).min(document.version);
     let query = store::query::<Version>(
         Some(Version::record(document.id, version - 1)),
-        WHOLE_TEXT_EVERY as usize,
+        WHOLE_TEXT_EVERY as usize + 1,
         Order::Ascending,
     );
     let mut chain = values::<Version>(app, tenant, query, Consistency::Linearizable).await?.values;
+    let next = chain.get(1).filter(|next| next.document == document.id);
+    let blocks = next.and_then(|next| next.earlier_blocks);
     chain.retain(|link| link.document == document.id && link.version <= whole);
     let wanted =
         chain.first().filter(|first| first.version == version).ok_or_else(Problem::not_found)?;
@@ -86,7 +98,7 @@ pub async fn text_at(
         };
         text = edit::apply(&text, &splices).filter(fits).ok_or_else(|| internal(()))?;
     }
-    Ok(TextAt { text, written_at: wanted.created_at, memory })
+    Ok(TextAt { text, blocks, written_at: wanted.created_at, memory })
 }
 
 /// The kept versions of a document
@@ -216,15 +228,39 @@ async fn restore(
     let version = body.value.0;
     let viewpoint = caller.viewpoint(&app).await?;
     let earlier = match stored_document(&app, &viewpoint, id, Consistency::Linearizable).await {
-        Ok((document, _)) => text_at(&app, tenant, &document, version).await,
+        Ok((document, _)) => restored(&app, tenant, &document, version).await,
         Err(problem) => Err(problem),
     };
     let request = Request::update(&app, &caller, body.digests);
-    let TextAt { text, memory: _memory, .. } = match earlier {
+    let (update, _memory) = match earlier {
         Ok(earlier) => earlier,
         Err(problem) => return request.commit(Err(problem)).await,
     };
     let if_version = required_version(&app, &caller, id, &conditions).await?;
-    let update = Update { text: Some(text), ..Update::default() };
     request.commit(Ok((Change::Update { id, if_version, update }, None))).await
+}
+
+/// The update that brings back the text of a version with its blocks.
+async fn restored(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    version: u64,
+) -> Result<(Update, Option<Permit>), Problem> {
+    let earlier = text_at(app, tenant, document, version).await?;
+    let stored = earlier.blocks;
+    let Structured { text, structure, memory } = Structured::of(app, tenant, earlier).await?;
+    let layout = match stored.zip(blocks::source(&structure)) {
+        Some((blocks, source)) => Layout::Read { blocks, source },
+        None if document.reading.is_some() => Layout::Inferred,
+        None => Layout::Followed,
+    };
+    Ok((
+        Update {
+            text: Some(text),
+            origin: Origin { layout, ..Origin::default() },
+            ..Update::default()
+        },
+        memory,
+    ))
 }

@@ -5,7 +5,7 @@ use api::pipelines::{DocumentLineage, LineageStep};
 use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use protocol::TenantId;
-use protocol::documents::search::{Generations, Vectors};
+use protocol::documents::search::{Generations, Vectors, passages_digest};
 use protocol::documents::{Document, Lineage, Stage, Trail};
 use protocol::records::RecordKey;
 use web::app::App;
@@ -73,14 +73,15 @@ fn of_run(Trail { source, pipeline, run, stages, unread }: Trail) -> DocumentLin
         pipeline: Some(pipeline.to_string()),
         run_id: Some(run.to_string()),
         steps: stages.into_iter().map(step).collect(),
-        unread: unread.into_iter().map(|(part, reason)| Unread { part, reason }).collect(),
+        unread: unread.into_iter().map(Unread::from).collect(),
     }
 }
 
 fn of_client(document: &Document) -> DocumentLineage {
     let file = document.files.first().and_then(|kept| kept.file.name.clone());
     let source = document.external_id.clone().or(file);
-    DocumentLineage { source, pipeline: None, run_id: None, steps: Vec::new(), unread: Vec::new() }
+    let unread = document.unread().iter().cloned().map(Unread::from).collect();
+    DocumentLineage { source, pipeline: None, run_id: None, steps: Vec::new(), unread }
 }
 
 /// The encoder and its version, if the active index has vectors of the current text.
@@ -96,7 +97,7 @@ async fn encoder_of(
     let is_current = vectors.is_some_and(|(vectors, _)| {
         vectors.is_complete
             && vectors.encoder == active.encoder
-            && vectors.text == document.text.blob.digest
+            && vectors.text == passages_digest(document.text.blob, document.blocks())
     });
     Ok(is_current.then(|| format!("{}@{}", active.model, active.encoder.1)))
 }

@@ -34,6 +34,7 @@ pub(super) struct Listing {
     collection: Option<RecordKey>,
     title: Option<String>,
     external_id: Option<String>,
+    is_only_unread: bool,
     page: Page,
 }
 
@@ -46,7 +47,9 @@ impl FromQuery for Listing {
         let external_id = parameters.text("external_id");
         parameters
             .about("external_id", "Only the document with it, in `collection` or outside of any");
-        Some(Self { collection, title, external_id, page: Page::read(parameters) })
+        let is_only_unread = parameters.flag("unread");
+        parameters.about("unread", "Only documents whose file was read in part, or waits for OCR");
+        Some(Self { collection, title, external_id, is_only_unread, page: Page::read(parameters) })
     }
 }
 
@@ -58,7 +61,7 @@ fn folded(title: &str) -> String {
 #[utoipa::path(get, path = ALL, tag = "documents", operation_id = "documents_list",
     params(Query<Read<Listing>>),
     responses((status = 200, body = List<StoredDocument>,
-        description = "A page. A rare `title` may fill it in part, or not at all: `next_cursor` goes on")))]
+        description = "A page. A rare `title`, or `unread`, may fill it in part, or not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
     app: App,
     caller: Caller<DOCUMENTS_READ>,
@@ -99,7 +102,8 @@ impl Listing {
         let mut found = Found { documents: Vec::new(), last: after, served: None };
         for _ in 0..PAGES_SCANNED_MAX {
             let missing = self.page.limit - found.documents.len();
-            let limit = if self.title.is_some() { PAGE_LIMIT_MAX } else { missing };
+            let limit =
+                if self.title.is_some() || self.is_only_unread { PAGE_LIMIT_MAX } else { missing };
             let after = found.last.map(Document::record);
             let mut query = store::query::<Document>(after, limit, self.page.order);
             query.index = self.collection.clone().map(Document::in_collection);
@@ -138,6 +142,9 @@ impl Listing {
     }
 
     fn matches(&self, document: &Document) -> bool {
+        if self.is_only_unread && document.unread().is_empty() {
+            return false;
+        }
         let Some(part) = &self.title else { return true };
         document.title.as_deref().is_some_and(|title| folded(title).contains(part))
     }
@@ -158,6 +165,11 @@ impl Found {
         let fitting = self.documents.iter().take(limit).take_while(|document| {
             let file_name = document.files.last().and_then(|kept| kept.file.name.as_ref());
             bytes += document.external_id.iter().chain(file_name).map(String::len).sum::<usize>();
+            bytes += document
+                .unread()
+                .iter()
+                .map(|(part, reason)| part.len() + reason.len())
+                .sum::<usize>();
             bytes += ROW_BYTES_MAX + document.metadata.map_or(0, |blob| blob.bytes as usize);
             bytes <= PAGE_BYTES_MAX
         });

@@ -10,6 +10,7 @@ use protocol::documents::{
 };
 use protocol::id::FileId;
 use protocol::records::RecordKey;
+use protocol::versions::ProtocolRange;
 use serde_json::Value;
 use web::error::Problem;
 use web::portable::{ImportContext, Kind, invalid, is_line, is_short, is_within, require};
@@ -40,6 +41,13 @@ fn check_document(document: &mut Document, import: &mut ImportContext<'_>) -> Re
     require(are_valid_files(&document.files, document.version), "files")?;
     require(is_valid_access(&document.access), "access")?;
     import.check_size(document.text.blob.bytes)?;
+    if document.reading.is_some() || document.files.iter().any(|kept| kept.file.is_other_format) {
+        import.app.check_protocol(ProtocolRange::BLOCKS)?;
+    }
+    if let Some(reading) = &mut document.reading {
+        // Pages that wait for OCR stay unread, until the file is stored again.
+        reading.is_pending = false;
+    }
     if let Some(record) = document.external_record() {
         import.derive(&ExternalId { key: record.key, document: document.id })?;
     }
@@ -62,14 +70,17 @@ fn is_valid_access(Access { grants, changes, .. }: &Access) -> bool {
     grants.len() <= GRANTS_MAX && (0..grants.len()).all(is_first) && *changes < NUMBER_MAX
 }
 
-/// The blobs of a document are its metadata, its text and its files, in this order.
+/// The blobs of a document are its metadata, its text, its files and its blocks, in this order. Blocks that do not fit
+/// their text are ignored when they are read.
 fn check_content(document: &Document, place: usize, content: &[u8]) -> Result<(), Problem> {
     let Some(place) = place.checked_sub(usize::from(document.metadata.is_some())) else {
         return require(is_metadata(content), "metadata");
     };
     let sha256 = Digest::of(content).to_string();
     match place.checked_sub(1) {
-        Some(file) => require(document.files[file].file.sha256 == sha256, "files"),
+        Some(file) => {
+            require(document.files.get(file).is_none_or(|kept| kept.file.sha256 == sha256), "files")
+        }
         None => {
             let text = &document.text;
             require(characters(content)? == text.characters && sha256 == text.sha256, "text")
@@ -107,8 +118,10 @@ fn check_version(entry: &mut Version, import: &mut ImportContext<'_>) -> Result<
         document.version.checked_sub(version).is_some_and(|age| age < VERSIONS_KEPT)
     });
     let has_undo = entry.undo.is_some();
+    let blocks_at = usize::from(has_undo) + usize::from(entry.text.is_some());
     import.content(move |place, content| match place {
         0 if has_undo => require(is_undo(content), "undo"),
+        _ if place == blocks_at => Ok(()),
         _ => characters(content).map(drop),
     });
     Ok(())

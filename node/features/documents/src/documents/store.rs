@@ -3,8 +3,10 @@
 use actors::documents::Changed;
 use actors::indexes::unless_lost;
 use axum::http::StatusCode;
+use base::grant::Grant;
 use protocol::TenantId;
 use protocol::admission::{Demand, Payer};
+use protocol::audit::RequestInfo;
 use protocol::documents::{Change, Document, KeptResult, NewDocument, Payload};
 use protocol::id::DocumentId;
 use protocol::limits::BillingContext;
@@ -196,6 +198,24 @@ pub async fn store_batch(
     let ProposedChange { proposed, result } = app.propose_change(tenant, request, write).await?;
     proposed.written()?;
     repeated_result(app, tenant, &result).await.map(ids)
+}
+
+/// Commits a change that no request has asked for and that does no harm if it is repeated. It costs nothing.
+pub(super) async fn change_as_system(
+    app: &App,
+    grant: Grant,
+    change: &Change,
+    request_info: RequestInfo,
+) -> Result<(), Problem> {
+    let change = Payload::Stored(app.system.blobs.put_json(grant, change).await?);
+    let write = IdempotentWrite::of_system(grant.tenant(), String::new(), request_info.clone());
+    let request = Box::new(ChangeRequest {
+        change,
+        billing: BillingContext::default(),
+        idempotency: None,
+        request_info,
+    });
+    app.propose_change(grant.tenant(), request, &write).await?.proposed.written().map(drop)
 }
 
 /// The result of the first request with the Idempotency-Key of a repeated one.

@@ -1,10 +1,12 @@
 //! Full-text search with one hit for each occurrence. The owner ranks documents, and this node finds the places.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use actors::indexes::SearchResponse;
 use api::List;
+use api::blocks::Location;
 use api::search::Occurrence;
 use axum::response::IntoResponse;
 use axum::{Extension, Json};
@@ -27,14 +29,14 @@ use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
 use web::served::Served;
 
-use super::{INLINE_BYTES_MAX, in_text, metering};
+use super::{INLINE_BYTES_MAX, Searched, in_text, metering};
 use crate::documents::{Granted, Named, stored_document};
 
 const BUFFER_MAX: u64 = 1_000;
 /// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
 const READ_BYTES_MAX: u64 = 64 << 20;
 /// Most bytes of a hit in JSON, without its context.
-const HIT_BYTES_MAX: usize = 256;
+const HIT_BYTES_MAX: usize = 320;
 
 /// The rank of a document and the number of an occurrence in it.
 type Position = (usize, usize);
@@ -207,13 +209,10 @@ impl Find {
                 }
                 let numbers = skip..skip + limit - found.hits.len() + 1;
                 let find = self.clone();
-                let hits = in_text(
-                    app,
-                    viewpoint.tenant,
-                    document.text,
-                    &mut time,
-                    move |text, is_late| find.hits(document, text, numbers, is_late),
-                );
+                let hits =
+                    in_text(app, viewpoint.tenant, document, &mut time, move |text, is_late| {
+                        find.hits(document, text, numbers, is_late)
+                    });
                 let hits = match (hits.await?, within) {
                     (None, Some(id)) => return Err(Problem::content_lost(id)),
                     (hits, _) => hits.unwrap_or_default(),
@@ -254,6 +253,7 @@ impl Find {
                 id,
                 version: document.version,
                 text: document.text.blob,
+                blocks: document.blocks(),
                 score: 1.0,
                 is_audited,
             };
@@ -278,10 +278,12 @@ impl Find {
     fn hits(
         &self,
         Match { id, version, score, .. }: Match,
-        text: &str,
+        searched: &Searched,
         numbers: Range<usize>,
         is_late: IsLate<'_>,
     ) -> Option<Vec<Occurrence>> {
+        let text = &searched.text;
+        let locator = LazyCell::new(|| searched.locator());
         let mut page_bytes = 0;
         let mut hits = Vec::new();
         let mut byte = 0;
@@ -312,6 +314,7 @@ impl Find {
                 end,
                 context,
                 context_start,
+                location: locator.spots(&bytes).location(&(0..bytes.len())),
                 score,
             });
             page_bytes += hits.last().map_or(0, json_bytes);
@@ -322,8 +325,13 @@ impl Find {
 
 /// At least the size of a hit in a response.
 fn json_bytes(hit: &Occurrence) -> usize {
-    let escaped = hit.context.bytes().filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\')).count();
-    HIT_BYTES_MAX + hit.context.len() + escaped * "u0000".len()
+    let Location { sheet, section, table_header, .. } = &hit.location;
+    let texts = || [sheet, section, table_header].into_iter().flatten().chain([&hit.context]);
+    let escaped = texts()
+        .flat_map(|text| text.bytes())
+        .filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))
+        .count();
+    HIT_BYTES_MAX + texts().map(String::len).sum::<usize>() + escaped * "u0000".len()
 }
 
 #[cfg(test)]

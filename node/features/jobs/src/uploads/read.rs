@@ -1,26 +1,24 @@
 //! The bytes, the documents and the text of an uploaded file, for other handlers.
 
-use std::io::Cursor;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use api::files::Unread;
 use base::grant::Grant;
-use base::shares::{Pool, compute};
-use blobs::BLOB_BYTES_MAX;
+use base::shares::Pool;
 use bytes::Bytes;
 use fetch::parsers;
 use formats::{Document, Format, Item, Options, ReadError, UNREAD_MAX};
+use protocol::TenantId;
 use protocol::id::FileId;
 use protocol::jobs::Blob;
 use protocol::records::Collection as _;
-use protocol::versions::ProtocolRange;
-use protocol::{TenantId, documents};
+use structure::Block;
 use tokio::sync::mpsc::Receiver;
 use web::app::App;
-use web::error::{Code, Outcome, Problem, internal, unstored};
+use web::boxed;
+use web::error::{Code, Outcome, Problem, unstored};
 use web::grants::Viewpoint;
-use web::{boxed, memory};
 
 use super::file::File;
 use super::spool::Spool;
@@ -28,21 +26,20 @@ use crate::uploads::content::arrived_file;
 
 /// Longest text of a file or a row. As JSON it fits into a blob, even if every character is escaped.
 const CHARACTERS_MAX: usize = 5_000_000;
-const POINTER: &str = "/file_id";
 /// Parts that are on their way from the blobs to a parser at a time.
 static PARTS: LazyLock<Pool> = LazyLock::new(|| Pool::new("read_parts", 6, 4));
 /// Longest wait for a permit of [`PARTS`].
 const PART_WAIT: Duration = Duration::from_secs(20);
 
-/// A file as one text.
-#[derive(Debug)]
-pub struct FileText {
-    pub name: Option<String>,
+/// The documents of a file as one text.
+#[derive(Debug, Default)]
+pub struct WholeText {
     /// Rows are separated by blank lines.
     pub text: String,
+    pub blocks: Vec<Block>,
+    /// The pages that OCR has yet to read.
+    pub scanned_pages: Vec<u32>,
     pub account: Account,
-    /// The file itself if it is a DOCX, stored for a record of the caller.
-    pub docx: Option<documents::File>,
 }
 
 /// The guesses with which a file was read, and the parts that were left out.
@@ -50,56 +47,6 @@ pub struct FileText {
 pub struct Account {
     pub note: Option<String>,
     pub unread: Vec<Unread>,
-}
-
-/// The text that a reader of the file sees.
-#[boxed]
-pub async fn file_text(
-    app: &App,
-    viewpoint: &Viewpoint,
-    grant: Grant,
-    id: &str,
-) -> Result<FileText, Problem> {
-    let file = named_file(app, viewpoint, id).await?;
-    let items =
-        read_file(app, grant, &file, Options { all_columns: true, ..Options::default() }).await?;
-    let (text, mut account) = whole_text(items, POINTER).await?;
-    let docx = keep_docx(app, grant, &file, &mut account).await?;
-    Ok(FileText { name: file.name, text, account, docx })
-}
-
-/// Stores a DOCX as one blob, which outlives the upload. The account says if it is too large for that.
-async fn keep_docx(
-    app: &App,
-    grant: Grant,
-    file: &File,
-    account: &mut Account,
-) -> Result<Option<documents::File>, Problem> {
-    let tenant = grant.tenant();
-    let is_named_so = file.name.as_deref().is_some_and(|it| it.to_lowercase().ends_with(".docx"));
-    let obstacle = if file.stored_bytes() > BLOB_BYTES_MAX as u64 {
-        Some("it has 32 MiB or more")
-    } else {
-        app.check_protocol(ProtocolRange::DOCUMENT_TOOLS).err().map(|_| "an upgrade is in progress")
-    };
-    if let Some(obstacle) = obstacle {
-        if is_named_so {
-            let note = format!("the file and its formatting are not kept, because {obstacle}");
-            let notes: Vec<_> = account.note.take().into_iter().chain([note]).collect();
-            account.note = Some(notes.join("; "));
-        }
-        return Ok(None);
-    }
-    let size = file.stored_bytes() as usize;
-    let _memory = memory::for_read(tenant, size).await?;
-    let content = content_of(app, tenant, file).await?;
-    let checked = content.clone();
-    if !compute(size, move || formats::is_docx(Cursor::new(checked))).await.map_err(internal)? {
-        return Ok(None);
-    }
-    let sha256 = file.content_hash().ok_or_else(|| internal(()))?.to_string();
-    let blob = app.system.blobs.put(grant, content).await?;
-    Ok(Some(documents::File { name: file.name.clone(), blob, sha256 }))
 }
 
 /// The content as it was uploaded, and the format that its name stands for; 413 if it is larger.
@@ -119,7 +66,7 @@ pub async fn file_bytes(
     Ok((content_of(app, tenant, &file).await?, file.name.as_deref().and_then(Format::of_name)))
 }
 
-async fn content_of(app: &App, tenant: TenantId, file: &File) -> Result<Bytes, Problem> {
+pub(super) async fn content_of(app: &App, tenant: TenantId, file: &File) -> Result<Bytes, Problem> {
     let mut bytes = Vec::with_capacity(file.stored_bytes() as usize);
     for part in file.blobs() {
         bytes.extend_from_slice(&read_part(app, tenant, part).await?);
@@ -149,7 +96,11 @@ pub async fn read_file(
     ))
 }
 
-async fn named_file(app: &App, viewpoint: &Viewpoint, id: &str) -> Result<File, Problem> {
+pub(super) async fn named_file(
+    app: &App,
+    viewpoint: &Viewpoint,
+    id: &str,
+) -> Result<File, Problem> {
     let id = FileId::parse(id).map_err(|_| Problem::not_found())?;
     Ok(arrived_file(app, viewpoint, id).await?.0)
 }
@@ -177,8 +128,8 @@ pub fn unreadable(pointer: &str, error: &ReadError) -> Problem {
 pub async fn whole_text(
     mut items: Receiver<Result<Item, ReadError>>,
     pointer: &str,
-) -> Result<(String, Account), Problem> {
-    let mut all = String::new();
+) -> Result<WholeText, Problem> {
+    let mut all = WholeText::default();
     let mut characters = 0;
     let mut notes = Vec::new();
     let mut left_out = Vec::new();
@@ -191,25 +142,37 @@ pub async fn whole_text(
                     format!("row {}: {error}", row.unwrap_or(1)),
                 ));
             }
-            Item::Document(Document { text, unread, .. }) => {
+            Item::Document(document) => {
+                characters += if all.text.is_empty() {
+                    0
+                } else {
+                    "
+
+"
+                    .len()
+                };
+                characters += document.text.chars().count();
+                document.append_to(&mut all.text, &mut all.blocks);
+                let Document { unread, scanned_pages, .. } = document;
+                all.scanned_pages.extend(scanned_pages);
                 // Once the list is full, it ends with an entry that says that there are more.
                 if left_out.len() <= UNREAD_MAX {
                     let new: Vec<_> =
                         unread.into_iter().filter(|one| !left_out.contains(one)).collect();
                     left_out.extend(new);
                 }
-                let joint = if all.is_empty() { "" } else { "\n\n" };
-                characters += joint.len() + text.chars().count();
-                all.extend([joint, &text]);
             }
         }
         if characters > CHARACTERS_MAX {
             return Err(Problem::too_large(CHARACTERS_MAX as u64, characters as u64));
         }
     }
-    if all.is_empty() {
+    if all.text.is_empty() && left_out.is_empty() {
         return Err(unreadable(pointer, &ReadError::Empty));
     }
     let note = (!notes.is_empty()).then(|| notes.join("; "));
-    Ok((all, Account { note, unread: parsers::unread(formats::bounded(left_out)) }))
+    Ok(WholeText {
+        account: Account { note, unread: parsers::unread(formats::bounded(left_out)) },
+        ..all
+    })
 }

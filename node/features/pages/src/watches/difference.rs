@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use formats::diff::{DiffTag, steps, unified};
+use structure::diff::{DiffTag, steps, unified};
 
 use super::segments::{lines, words};
 

@@ -179,6 +179,7 @@ fn work(tenant: TenantId, meter: Meter, quantity: u64, cached: u64) -> Command {
         | Meter::Answers
         | Meter::Redlines
         | Meter::Analyses
+        | Meter::OcrPages
         | Meter::StoredMibDays => {
             let admission = Admission::Request { billing: PAYER, units: 0 };
             let writes = vec![Write::Meter(meter, quantity)];

@@ -5,9 +5,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Instant;
 
-use formats::diff::{DiffTag, steps};
-
-use crate::documents::diff::{self, Hunk};
+use structure::diff::{self, DiffTag, Hunk, steps};
 
 const NUMBER_CHARS_MAX: usize = 12;
 /// The new lines among which a changed line looks for its counterpart.

@@ -24,9 +24,13 @@ pub(super) struct Download {
 }
 
 pub(super) enum Kind {
+    /// A DOCX as it was uploaded.
     Original,
+    /// Any other file as it was uploaded, with its media type if that is known.
+    Other(Option<&'static str>),
     Tracked(Formatting),
     Page,
+    Markdown,
 }
 
 impl IntoResponse for Download {
@@ -34,6 +38,10 @@ impl IntoResponse for Download {
         let (media_type, extension, formatting) = match self.kind {
             Kind::Original => (DOCX, ".docx", None),
             Kind::Tracked(formatting) => (DOCX, ".docx", Some(formatting.name())),
+            Kind::Other(known) => {
+                (known.unwrap_or("application/octet-stream"), extension(&self.name), None)
+            }
+            Kind::Markdown => ("text/markdown; charset=utf-8", ".md", None),
             Kind::Page => ("text/html; charset=utf-8", ".html", None),
         };
         let always = [
@@ -45,6 +53,18 @@ impl IntoResponse for Download {
         let formatting = AppendHeaders(formatting.map(|name| ("skep-formatting", name)));
         let note = (!self.notes.is_empty()).then(|| ("skep-note", self.notes.join("; ")));
         (always, formatting, AppendHeaders(note), self.bytes).into_response()
+    }
+}
+
+/// The end of a name from its last dot on, if that is short and plain.
+fn extension(name: &str) -> &str {
+    let end = name.rfind('.').map_or("", |dot| &name[dot..]);
+    if end.len() <= ".markdown".len()
+        && end.bytes().skip(1).all(|sign| sign.is_ascii_alphanumeric())
+    {
+        end
+    } else {
+        ""
     }
 }
 

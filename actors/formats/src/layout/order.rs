@@ -68,16 +68,19 @@ impl Placed {
     fn is_mark(&self) -> bool {
         !self.text.is_empty() && self.text.chars().all(is_combining_mark)
     }
+}
 
-    fn is_right_to_left(&self) -> bool {
-        !self.text.is_ascii() && matches!(bidi_class(self.first()), BidiClass::R | BidiClass::AL)
-    }
+/// Whether a text begins with a letter of a script that runs from right to left.
+pub(super) fn is_right_to_left(text: &str) -> bool {
+    text.starts_with(|first: char| {
+        !first.is_ascii() && matches!(bidi_class(first), BidiClass::R | BidiClass::AL)
+    })
 }
 
 /// The text of a line whose glyphs are in the order in which the page draws them.
 pub(super) fn text(mut glyphs: Vec<Placed>) -> String {
     let is_ascii = glyphs.iter().all(|glyph| glyph.text.is_ascii());
-    if !is_ascii && glyphs.iter().any(Placed::is_right_to_left) {
+    if !is_ascii && glyphs.iter().any(|glyph| is_right_to_left(&glyph.text)) {
         return logical(&spaced(from_left(glyphs))).nfc().collect();
     }
     raise_exponents(&mut glyphs);
@@ -113,7 +116,7 @@ fn spaced(glyphs: Vec<Placed>) -> Vec<Rc<str>> {
     texts
 }
 
-fn is_ideograph(character: char) -> bool {
+pub(super) fn is_ideograph(character: char) -> bool {
     matches!(character, '\u{2e80}'..='\u{9fff}' | '\u{ff00}'..='\u{ffef}')
 }
 

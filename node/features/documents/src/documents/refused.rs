@@ -1,0 +1,175 @@
+//! `/v1/documents/refused`: the files that an import has found and could not store, so that a collection accounts for
+//! each file of its folder. The client reads the files, so it also keeps this list.
+
+use api::List;
+use api::blocks::{RefusedFile, RefusedFilesChanged};
+use axum::http::StatusCode;
+use protocol::documents::{BATCH_DOCUMENTS_MAX, Document, EXTERNAL_ID_CHARS_MAX, ExternalId};
+use protocol::features::Feature;
+use protocol::records::{Collection, IndexEntry, Record, RecordId, RecordKey, Write};
+use protocol::versions::ProtocolRange;
+use serde::{Deserialize, Serialize};
+use web::app::App;
+use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
+use web::error::{HttpResult, internal};
+use web::json::{FromShape, Json, Object, request_schemas};
+use web::operations::{Guards, Operations, handler};
+use web::portable::{Kind, is_line, require};
+use web::query::{FromQuery, Page, Parameters, Query, Read};
+
+use super::fields::{check_title, collection};
+
+const PATH: &str = "/v1/documents/refused";
+const REASON_CHARS_MAX: usize = 500;
+
+pub(super) fn operations() -> Operations {
+    Operations::new()
+        .with(handler!(list), Guards::READ)
+        .with(handler!(report), Guards::closed_by(&[Feature::Documents]))
+}
+
+/// The record of a refused file.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Refused {
+    collection: Option<RecordKey>,
+    external_id: String,
+    reason: String,
+    /// Its document would be restricted, so only admins and API keys see its name.
+    is_restricted: bool,
+}
+
+impl Collection for Refused {
+    const NAME: &'static str = "refused_files";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = Document::RECORDS_MAX;
+
+    fn key(&self) -> RecordKey {
+        ExternalId::record(self.collection.as_ref(), &self.external_id).key
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        let own = || self.collection.iter().map(Some);
+        let for_all =
+            own().chain([None]).filter(|_| !self.is_restricted).map(|within| index(within, true));
+        for_all.chain(own().map(|within| index(within, false))).flatten().collect()
+    }
+}
+
+/// The entry of the files of a collection or of all: of those that every user sees, or also of the others.
+fn index(collection: Option<&RecordKey>, is_only_open: bool) -> Option<IndexEntry> {
+    let (index, value) = match (collection, is_only_open) {
+        (None, false) => return None,
+        (None, true) => ("open", RecordKey::constant("all")),
+        (Some(name), false) => ("in", name.clone()),
+        (Some(name), true) => ("open_in", name.clone()),
+    };
+    Some(IndexEntry { index: RecordKey::constant(index), value })
+}
+
+pub(crate) fn portable() -> Kind {
+    Kind::new(|file: &mut Refused, _| {
+        require(is_line(Some(&file.external_id), EXTERNAL_ID_CHARS_MAX), "external_id")?;
+        require(is_line(Some(&file.reason), REASON_CHARS_MAX), "reason")
+    })
+}
+
+/// Query of the list.
+#[derive(Debug)]
+struct Listing {
+    collection: Option<RecordKey>,
+    page: Page,
+}
+
+impl FromQuery for Listing {
+    fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
+        let collection = parameters.parsed("collection", RecordKey::parse);
+        parameters.about("collection", "Only files of this collection");
+        Some(Self { collection, page: Page::read(parameters) })
+    }
+}
+
+/// The files that imports could not store
+#[utoipa::path(get, path = PATH, tag = "documents", operation_id = "documents_refused",
+    params(Query<Read<Listing>>),
+    responses((status = 200, description = "A page", body = List<RefusedFile>)))]
+async fn list(
+    app: App,
+    caller: Caller<DOCUMENTS_READ>,
+    Query(Read { query, consistency }): Query<Read<Listing>>,
+) -> HttpResult {
+    let is_only_open = caller.viewpoint(&app).await?.limited_to().is_some();
+    let show = |_, record: Record| {
+        let Refused { collection, external_id, reason, .. } = record.value().ok()?;
+        let collection = collection.map(|name| name.to_string());
+        Some(RefusedFile {
+            collection,
+            external_id,
+            reason,
+            created_at: record.created_at.to_string(),
+        })
+    };
+    let selection = (Some(Refused::NAME), index(query.collection.as_ref(), is_only_open));
+    app.record_page(caller.tenant, selection, Read { query: query.page, consistency }, show).await
+}
+
+/// Files with the reason of their refusal, and those to take off the list.
+#[derive(Debug)]
+struct Report {
+    collection: Option<RecordKey>,
+    is_restricted: bool,
+    files: Vec<(String, Option<String>)>,
+}
+
+request_schemas!(Report = "RefusedFilesReport");
+
+impl FromShape for Report {
+    const BODY_BYTES_MAX: usize = 2 << 20;
+
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let file = |object: &mut Object<'_, '_>| {
+            let external_id =
+                object.required("external_id", |id| id.text(1..=EXTERNAL_ID_CHARS_MAX));
+            let reason = object.optional("reason", |reason| {
+                reason
+                    .about("Without it, the file is taken off the list")
+                    .text(1..=REASON_CHARS_MAX)
+            });
+            check_title(object, "external_id", external_id.as_deref());
+            check_title(object, "reason", reason.as_deref());
+            Some((external_id?, reason))
+        };
+        let collection = collection(object);
+        let is_restricted = object.optional("restricted", |flag| {
+            flag.about("Only admins and API keys see these files").boolean()
+        });
+        let files = object.required("files", |all| {
+            all.excess_is_413()
+                .list(1..=BATCH_DOCUMENTS_MAX, |one| one.named("ReportedFile").object(file))
+        });
+        Some(Self { collection, is_restricted: is_restricted.unwrap_or(false), files: files? })
+    }
+}
+
+/// List files as refused, or take them off the list
+#[utoipa::path(post, path = PATH, tag = "documents", operation_id = "documents_report_refused",
+    responses((status = 200, description = "The list is changed", body = RefusedFilesChanged)))]
+async fn report(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Report>) -> HttpResult {
+    app.check_protocol(ProtocolRange::BLOCKS)?;
+    let request = caller.idempotent_write(body.digests);
+    let Report { collection, is_restricted, files } = body.value;
+    let listed = files.iter().filter(|(_, reason)| reason.is_some()).count();
+    let changed = RefusedFilesChanged { listed, removed: files.len() - listed };
+    let write = |(external_id, reason): (String, Option<String>)| match reason {
+        Some(reason) => Write::put(&Refused {
+            collection: collection.clone(),
+            external_id,
+            reason,
+            is_restricted,
+        }),
+        None => Ok(Write::Delete(RecordId::of::<Refused>(
+            ExternalId::record(collection.as_ref(), &external_id).key,
+        ))),
+    };
+    let writes = files.into_iter().map(write).collect::<Result<_, _>>().map_err(internal)?;
+    Ok(app.transact(&caller, Vec::new(), writes, &request).await?.respond(StatusCode::OK, &changed))
+}
