@@ -89,7 +89,7 @@ fn trafilatura(plan: &Plan) -> Result<Reference> {
 fn skep(samples: &[Sample], confidence: bool) -> Result<(f64, Vec<Page>)> {
     let extract = |sample: &Sample| {
         let options = Options { url: Some(sample.url.clone()), confidence, ..Options::default() };
-        page::extract(sample.html.as_bytes(), "text/html; charset=utf-8", &options)
+        formats::extract(sample.html.as_bytes(), "text/html; charset=utf-8", &options)
     };
     // The first page loads the vocabulary.
     samples.first().map(extract).transpose()?;

@@ -17,7 +17,7 @@ use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, s
 mod batches;
 mod commands;
 mod export;
-mod files;
+pub(crate) mod files;
 mod rules;
 
 const MIXED: &str = "\u{FEFF}😀 cafe\u{301}\r\nשלום aaaa end";

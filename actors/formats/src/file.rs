@@ -249,9 +249,11 @@ fn characters(content: impl BufRead, head: &str, sink: &mut Sink<'_>) -> Result<
         (Format::Csv, _) => separated::read(content, head, sink),
         (Format::Html, _) if !sink.options.keeps_html => {
             let page = at_most(content, WHOLE_MIB_MAX << 20, too_large)?;
-            let read =
-                if sink.options.is_main_content { html::main_content } else { html::content };
-            sink.whole(read(&page)?)
+            sink.whole(if sink.options.is_main_content {
+                html::main_content(&page, crate::page::sure_content)?
+            } else {
+                html::content(&page)?
+            })
         }
         (Format::Html, _) | (Format::Text, None) => {
             plain(at_most(content, WHOLE_MIB_MAX << 20, too_large)?, sink)

@@ -78,9 +78,12 @@ pub(crate) fn content(html: &str) -> Result<Content, ReadError> {
     Ok(content)
 }
 
-/// The main content of a page. Unless the extraction is sure of it, the page only loses the parts that it marks as
+/// The main content of a page. Unless `extraction` is sure of it, the page only loses the parts that it marks as
 /// menus, banners and footers.
-pub(crate) fn main_content(html: &str) -> Result<Content, ReadError> {
+pub(crate) fn main_content(
+    html: &str,
+    extraction: fn(&str) -> Option<Content>,
+) -> Result<Content, ReadError> {
     let document = parse(html)?;
     let media = Media { pictures: markup::linked_pictures(&document), recordings: 0 };
     let main = document.select("main, [role=main]");
@@ -92,7 +95,7 @@ pub(crate) fn main_content(html: &str) -> Result<Content, ReadError> {
             page.select("nav, [role=navigation]").remove();
             account(&page, html)
         }
-        _ if let Some(content) = crate::page::sure_content(html) => content,
+        _ if let Some(content) = extraction(html) => content,
         _ => {
             let length = document.root().normalized_char_count();
             let furniture = document.select(FURNITURE);

@@ -13,7 +13,6 @@ use crate::{Unread, bounded, html};
 mod article;
 mod blocks;
 mod confidence;
-mod input;
 mod label;
 mod links;
 mod omitted;
@@ -26,7 +25,6 @@ mod vocabulary;
 
 pub use blocks::{Block, Kind};
 pub use confidence::overlap;
-pub use input::extract;
 pub use links::forbids_links;
 pub use tokens::count_tokens;
 
@@ -113,7 +111,7 @@ pub fn of_text(text: &str, options: &Options) -> Page {
     of_blocks(text, paragraphs(text), Vec::new(), options)
 }
 
-fn paragraphs(text: &str) -> Vec<Block> {
+pub(crate) fn paragraphs(text: &str) -> Vec<Block> {
     let unix = text.replace("\r\n", "\n");
     let paragraphs = unix.split("\n\n").filter(|part| !part.trim().is_empty());
     paragraphs
@@ -122,7 +120,12 @@ fn paragraphs(text: &str) -> Vec<Block> {
 }
 
 /// The page of a text or a file. `unread` has the other parts of the file.
-fn of_blocks(text: &str, blocks: Vec<Block>, unread: Vec<Unread>, options: &Options) -> Page {
+pub(crate) fn of_blocks(
+    text: &str,
+    blocks: Vec<Block>,
+    unread: Vec<Unread>,
+    options: &Options,
+) -> Page {
     let page = Page { confidence: options.confidence.then_some(1.0), unread, ..Page::default() };
     page.with_content(text, blocks, options)
 }

@@ -58,7 +58,7 @@ pub fn run() -> io::Result<()> {
 fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
     match call.request {
         Request::Page { media_type, options } => {
-            finish(out, crate::page::extract(&bytes, &media_type, &options))
+            finish(out, crate::extract(&bytes, &media_type, &options))
         }
         Request::Export(export) => finish(out, crate::export::docx(&bytes, export)),
         Request::Ocr { tesseract, page } => finish(out, tesseract.recognize(&bytes, page)),

@@ -217,6 +217,7 @@ impl Route {
                 16 << 20
             }
             "/v1/documents/batch" => 24 << 20,
+            "/v1/documents/refused" => 2 << 20,
             "/v1/users" | "/v1/me/password" => 256 << 10,
             path if SIGN_IN.contains(&path) => 256 << 10,
             path if path.contains("/redline") || path == "/anno/v1/semantic/index" => 24 << 20,

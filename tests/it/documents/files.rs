@@ -24,7 +24,7 @@ const FONTS: &str = "/Font<</F<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>/B<
 
 /// Small pages with a line each. One that begins with `#` has a heading, and one with `~` is like a scan: its letters
 /// are in a pattern, where only OCR finds them.
-fn pdf(pages: &[impl AsRef<str>]) -> Vec<u8> {
+pub(crate) fn pdf(pages: &[impl AsRef<str>]) -> Vec<u8> {
     let stream = |entries: &str, data: &str| {
         format!("<<{entries}/Length {}>>stream\n{data}\nendstream", data.len())
     };

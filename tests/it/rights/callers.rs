@@ -100,6 +100,14 @@ impl<'a> Tenant<'a> {
         request.send(&self.cluster.url(caller.name.len() % self.cluster.len())).await
     }
 
+    /// Uploads a file, and returns its id.
+    pub(super) async fn upload(&self, file: Vec<u8>) -> Result<String> {
+        let key = client::Credential::key(&self.account.key);
+        let client = client::Client::new(vec![self.cluster.url(0)], key)?;
+        let mut upload = crate::uploads::upload(&client, &[("file", file)]).await?;
+        Ok(upload.upload_urls.remove(0).file_id)
+    }
+
     /// Sends a request with the tenant's first key, which must succeed. `null` is no body.
     pub(super) async fn ask(&self, method: &str, target: &str, body: Value) -> Result<Value> {
         let body = Some(&body).filter(|body| !body.is_null());

@@ -47,7 +47,7 @@ impl DocumentRight {
     }
 
     pub(super) async fn check(self, tenant: &Tenant<'_>, operation: &Operation) -> Result<()> {
-        let mut id = restricted(tenant).await?;
+        let mut id = restricted(tenant, operation).await?;
         for caller in &tenant.callers {
             let status = tenant.send(caller, request(tenant, operation, &id)?).await?.status;
             let wanted = self.refusal(caller);
@@ -63,7 +63,7 @@ impl DocumentRight {
                 same(&format!("the status of {}", caller.name), status, wanted.unwrap_or(200))?;
             }
             if self != Self::Read && wanted.is_none() {
-                id = restricted(tenant).await?;
+                id = restricted(tenant, operation).await?;
             }
         }
         Ok(())
@@ -74,8 +74,13 @@ fn access(tenant: &Tenant<'_>) -> Value {
     json!({"restricted": true, "grants": tenant.grants})
 }
 
-async fn restricted(tenant: &Tenant<'_>) -> Result<String> {
-    let id = text(&tenant.ask("POST", "/v1/documents", json!({"text": "old"})).await?, "id")?;
+async fn restricted(tenant: &Tenant<'_>, operation: &Operation) -> Result<String> {
+    let document = if operation.path.contains("{page}") {
+        json!({"file_id": tenant.upload(crate::uploads::samples::pdf("old", 1)).await?})
+    } else {
+        json!({"text": "old"})
+    };
+    let id = text(&tenant.ask("POST", "/v1/documents", document).await?, "id")?;
     tenant.ask("PUT", &format!("/v1/documents/{id}/access"), access(tenant)).await?;
     Ok(id)
 }
@@ -86,7 +91,8 @@ fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result<Reque
         Some("export") => "?format=html",
         _ => "",
     };
-    let request = Request::new(&operation.method, &(operation.path.replace("{id}", id) + query));
+    let path = operation.path.replace("{id}", id).replace("{page}", "1");
+    let request = Request::new(&operation.method, &(path + query));
     let range = json!({"start": 0, "end": 3});
     let body = match text(&operation.described, "operationId")?.as_str() {
         "documents_put_text" | "redline_append" => json!({"text": "new"}),

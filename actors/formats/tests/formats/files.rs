@@ -235,7 +235,7 @@ fn a_pdf_may_have_bytes_before_its_header() {
     check("a.pdf", &file, &["Good day"]);
     let all = Options { with_hidden: true, ..Options::default() };
     assert_eq!(read(&file, &all), ["Good day\nWarning"]);
-    let page = formats::page::extract(&file, "", &formats::page::Options::default());
+    let page = formats::extract(&file, "", &formats::page::Options::default());
     assert_eq!(page.unwrap().content, "Good day");
     for text in ["It has %PDF-1.4 and startxref before %%EOF", "It begins:\n%PDF-1.4\nand so on"] {
         check("a.txt", text, &[text]);

@@ -144,7 +144,7 @@ fn a_compressed_page_is_unpacked_up_to_a_limit() {
     let read = |html: &str, media_type: &str| {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         std::io::Write::write_all(&mut gzip, html.as_bytes()).unwrap();
-        formats::page::extract(&gzip.finish().unwrap(), media_type, &Options::default())
+        formats::extract(&gzip.finish().unwrap(), media_type, &Options::default())
     };
     for media_type in ["text/html", "application/xhtml+xml", "application/json", ""] {
         assert!(read(&article(""), media_type).unwrap().content.contains(PROSE), "{media_type}");

@@ -1,6 +1,7 @@
 //! The parts of a page that an extraction keeps, and its account of those that it leaves out.
 
-use formats::page::{Options, Page, decode_declared, extract, of_html};
+use formats::extract;
+use formats::page::{Options, Page, decode_declared, of_html};
 
 use crate::page::{PROSE, article};
 use crate::samples::pdf_of;

@@ -318,7 +318,7 @@ fn the_deepest_nesting_fits_the_stack() {
 #[test]
 fn an_extraction_reports_open_changes_and_comments() {
     let file = one_paragraph(&["<w:ins>", &run("a"), "</w:ins><w:r><w:commentReference/></w:r>"]);
-    let page = formats::page::extract(&file, "", &formats::page::Options::default()).unwrap();
+    let page = formats::extract(&file, "", &formats::page::Options::default()).unwrap();
     let unread: Vec<_> = page.unread.iter().map(|left| [&*left.part, &*left.reason]).collect();
     let changes = "open tracked changes are read as accepted: 1 insertion, 0 deletions";
     assert_eq!(unread, [["tracked changes", changes], ["comments", "comments are left out: 1"]]);

@@ -5,9 +5,9 @@ use std::io::{Cursor, Read as _};
 use flate2::read::MultiGzDecoder;
 use structure::Structure;
 
-use super::{Block, Options, Page, decode_declared, of_blocks, of_html, of_text, paragraphs};
 use crate::package::Review;
 use crate::packed::Packing;
+use crate::page::{Block, Options, Page, decode_declared, of_blocks, of_html, of_text, paragraphs};
 use crate::{Format, Item, ReadError, Unread, html, mail, pdf, text};
 
 /// Largest content. The node holds it in memory, and the limits of the parser process do not apply there.
