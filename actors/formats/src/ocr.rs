@@ -80,13 +80,19 @@ impl Tesseract {
         if upright.score >= SCORE_MIN && !upright.is_on_its_side || upright.words.words.is_empty() {
             return Ok(upright);
         }
-        // Without its pack `osd`, the program fails here.
+        // Without its pack `osd`, or with few letters, the program fails here.
         let found = self.run(&["stdin", "stdout", "--dpi", "300", "--psm", "0"], &portable(shown));
         let degrees = found
             .ok()
             .and_then(|found| found.split_once("Rotate: ")?.1.lines().next()?.parse().ok());
-        let Some(degrees @ (90 | 180 | 270)) = degrees else { return Ok(upright) };
-        let turned = self.read_straightened(shown, degrees)?;
+        let turned = match degrees {
+            Some(degrees @ (90 | 180 | 270)) => self.read_straightened(shown, degrees)?,
+            None if upright.is_on_its_side => {
+                let right = self.read_straightened(shown, 90)?;
+                std::cmp::max_by_key(right, self.read_straightened(shown, 270)?, |it| it.score)
+            }
+            Some(_) | None => return Ok(upright),
+        };
         Ok(if turned.score > upright.score || upright.is_on_its_side { turned } else { upright })
     }
 

@@ -136,7 +136,10 @@ pub(crate) fn find_headings(text: &str, blocks: &mut [Block]) {
 
 fn is_short(text: &str, block: &Block) -> bool {
     let own = &text[block.bytes.clone()];
-    if !matches!(block.kind, Kind::Paragraph | Kind::Item(_)) || own.len() > HEADING_BYTES_MAX {
+    if !matches!(block.kind, Kind::Paragraph | Kind::Item(_))
+        || own.len() > HEADING_BYTES_MAX
+        || crate::label::is_caption(own)
+    {
         return false;
     }
     let body = own[Label::of(own).map_or(0, |label| label.bytes)..].trim();

@@ -57,3 +57,20 @@ impl Label {
         (!inner.is_empty() && (is_roman || is_letters || is_number(inner))).then_some(2)
     }
 }
+
+/// Whether a text begins like the caption of a table or a figure. `Exhibit A` is a part of a contract.
+#[must_use]
+pub fn is_caption(text: &str) -> bool {
+    let mut words = text.split_whitespace();
+    let (Some(name), Some(number)) = (words.next(), words.next()) else { return false };
+    let is = |wanted: &str| name.eq_ignore_ascii_case(wanted);
+    let next = words.next().unwrap_or_default();
+    let is_set_off = number.ends_with(['.', ':']) || matches!(next, "-" | "–" | "—");
+    let has_digit = number.contains(char::is_numeric);
+    number.len() <= "A-12.3.".len()
+        && if is("table") || is("figure") {
+            is_set_off || has_digit && next.starts_with(char::is_uppercase)
+        } else {
+            is("exhibit") && is_set_off && has_digit
+        }
+}

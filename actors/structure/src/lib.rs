@@ -15,7 +15,7 @@ mod infer;
 mod label;
 mod markdown;
 
-pub use label::Label;
+pub use label::{Label, is_caption};
 
 /// Most blocks of a text. The last one then covers the rest.
 pub const BLOCKS_MAX: usize = 200_000;
@@ -180,8 +180,17 @@ impl Structure {
     /// The context of each block.
     pub fn contexts<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Context<'a>> {
         let mut context = Context::default();
+        // The number that follows that of a heading, until a list comes between.
+        let mut next_clause = None;
         self.blocks.iter().enumerate().map(move |(at, block)| {
-            context.section = self.section(text, block).or(context.section);
+            let own = text[block.bytes.clone()].trim_start_matches([' ', '#']);
+            let label = Label::of(own).map(|label| own[..label.bytes].trim_end());
+            let number = label.and_then(|label| label.strip_suffix('.')?.parse::<u16>().ok());
+            let section = self.section(text, block, number.is_some() && number == next_clause);
+            if let Some(number) = number {
+                next_clause = section.map(|_| number + 1);
+            }
+            context.section = section.or(context.section);
             if !self.continues_table(text, at) {
                 context.header = (block.kind == Kind::Row).then(|| &text[block.bytes.clone()]);
             }
@@ -189,12 +198,13 @@ impl Structure {
         })
     }
 
-    /// The name of the section that a block begins: a heading, or a clause such as `2.1 Fees. They are due…`.
-    fn section<'a>(&self, text: &'a str, block: &Block) -> Option<&'a str> {
+    /// The name of the section that a block begins: a heading, or a clause such as `2.1 Fees. They are due…`. A plain
+    /// number is that of a list, unless it `is_next` after that of a section.
+    fn section<'a>(&self, text: &'a str, block: &Block, is_next: bool) -> Option<&'a str> {
         let start = match block.kind {
             Kind::Heading(_) => self.body_start(text, block),
-            Kind::Item(1..) => block.bytes.start,
-            Kind::Item(0)
+            Kind::Item(depth) if depth > 0 || is_next => block.bytes.start,
+            Kind::Item(_)
             | Kind::Paragraph
             | Kind::Row
             | Kind::Quote
@@ -203,8 +213,9 @@ impl Structure {
         };
         let own = text[start..block.bytes.end].trim_start();
         let (label, body) = own.split_at(Label::of(own).map_or(0, |label| label.bytes));
-        let is_clause = label.starts_with(char::is_numeric)
-            && label.trim_end().trim_end_matches('.').contains('.');
+        let is_clause = is_next && !matches!(block.kind, Kind::Heading(_))
+            || label.starts_with(char::is_numeric)
+                && label.trim_end().trim_end_matches('.').contains('.');
         let is_heading = matches!(block.kind, Kind::Heading(_));
         if !is_clause || body.starts_with(|first: char| first.is_lowercase() || first.is_numeric())
         {

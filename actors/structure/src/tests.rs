@@ -180,3 +180,13 @@ fn a_numbered_clause_begins_a_section() {
     let sections = Vec::from_iter(structure.contexts(text).filter_map(|context| context.section));
     assert_eq!(sections, ["Terms", "1. Use", "1.1 Access", "1.1 Access", "1.2", "1.2"]);
 }
+
+#[test]
+fn a_clause_goes_on_with_the_numbers_of_the_headings_and_a_caption_begins_no_section() {
+    let text = "Terms\n1. Use\nIt is free.\n2. Fees. They are due in May.\nTable 2 Fees by Month\nMay\t9\n\
+                1. Pay by card.\n2. Keep the receipt.\n3. Wait. It takes a day.\nExhibit A - Names\nOne\tTwo";
+    let structure = Structure::inferred(text);
+    let mut sections = Vec::from_iter(structure.contexts(text).filter_map(|it| it.section));
+    sections.dedup();
+    assert_eq!(sections, ["Terms", "1. Use", "2. Fees", "Exhibit A - Names"]);
+}

@@ -4,7 +4,6 @@
 use std::collections::{HashMap, HashSet};
 
 use super::page::{Page, Segment, TextLine};
-use super::tables;
 
 /// The share of a page at its top and at its bottom in which a repeated line is a running head.
 const BAND: f64 = 0.15;
@@ -170,7 +169,7 @@ fn is_margin(candidate: &Candidate, key: Option<Key<'_>>, is_single: bool, body_
         && text.ends_with('.')
         && !text.contains('©');
     let depth_max = match *size / body_size {
-        _ if is_note || tables::is_caption(text) => 0.0,
+        _ if is_note || structure::is_caption(text) => 0.0,
         _ if is_single && candidate.is_spread && (has_page_number || !is_top) => BAND,
         ..0.95 if is_single => BAND,
         ..0.95 => OUTER_BAND,

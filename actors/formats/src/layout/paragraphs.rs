@@ -123,7 +123,7 @@ impl Style {
             && !text
                 .starts_with(|first: char| first.is_lowercase() || "•−–-☒\u{fffd}".contains(first))
             && !(text.ends_with('.') && text.len() > SENTENCE_BYTES_MIN)
-            && !tables::is_caption(&text)
+            && !structure::is_caption(&text)
             && !text.ends_with([',', ';']);
         let is_bold = is_bold && self.has_bold_headings && text.len() <= BOLD_HEADING_BYTES_MAX;
         let role = match size / self.body_size {
@@ -139,12 +139,14 @@ impl Style {
 impl Paragraph {
     /// Whether its last sentence goes on with a paragraph at the top of the next column or page.
     pub(super) fn leads_to(&self, next: &Self) -> bool {
+        let is_of_amount = |sign: char| sign.is_numeric() || " .,%$€£".contains(sign);
+        let after_amount = next.text.trim_start_matches(is_of_amount);
         self.role == Role::Text
             && next.role == Role::Text
             && is_same_size(self.size, next.size)
             && !ends_sentence(&self.text)
             && Label::of(&next.text).is_none()
-            && (self.is_full || next.text.starts_with(char::is_lowercase))
+            && (self.is_full || after_amount.starts_with(char::is_lowercase))
     }
 }
 

@@ -110,7 +110,7 @@ fn join_signs(line: &mut TextLine) {
         let is_label = line.segments.len() == 2
             && Label::depth_of(&sign.text).is_some()
             && !is_value(&next.text);
-        let is_caption = line.segments.len() == 2 && at == 0 && is_caption(&sign.text);
+        let is_caption = line.segments.len() == 2 && at == 0 && structure::is_caption(&sign.text);
         if is_currency
             || is_caption
             || (is_bullet || is_label) && next.area.x0 - sign.area.x1 < 4.0 * next.size
@@ -121,17 +121,6 @@ fn join_signs(line: &mut TextLine) {
         }
         at += 1;
     }
-}
-
-/// Whether a text begins like the caption of a table or a figure.
-pub(super) fn is_caption(text: &str) -> bool {
-    let mut words = text.split(' ');
-    words.next().is_some_and(|word| {
-        ["table", "figure", "exhibit"].iter().any(|name| word.eq_ignore_ascii_case(name))
-    }) && words.next().is_some_and(|number| {
-        number.len() <= "A-12.3.".len()
-            && (number.ends_with(['.', ':']) || matches!(words.next(), Some("-" | "–" | "—")))
-    })
 }
 
 /// Whether a text is a number, a date or a sign for a missing one.

@@ -38,7 +38,10 @@ pub(super) fn read(hocr: String) -> Result<Scored, ReadError> {
             .filter(|size| (size / usual - 1.0).abs() > SIZE_NOISE)
             .unwrap_or(usual);
         for line in paragraph.children() {
-            let Some([left, _, _, bottom]) = property(line, "bbox") else { continue };
+            let Some([left, top, right, bottom]) = property(line, "bbox") else { continue };
+            // A line that runs down has no angle: the program takes it for vertical script.
+            let is_turned =
+                property::<1>(line, "textangle").is_some() || bottom - top > 3.0 * (right - left);
             let [slope, offset] = property(line, "baseline").unwrap_or_default();
             for word in line.children() {
                 let text = word.text().trim().to_owned();
@@ -50,7 +53,7 @@ pub(super) fn read(hocr: String) -> Result<Scored, ReadError> {
                 letters += count;
                 confidence +=
                     count * property(word, "x_wconf").map_or(0, |[percent]| percent as u32);
-                turned += count * u32::from(property::<1>(line, "textangle").is_some());
+                turned += count * u32::from(is_turned);
                 let baseline = bottom + offset + slope * (x0 - left);
                 words
                     .words

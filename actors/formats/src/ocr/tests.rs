@@ -92,6 +92,17 @@ fn a_picture_is_read_as_a_viewer_shows_it() {
 }
 
 #[test]
+fn a_page_is_read_in_any_turn() {
+    let Some(tesseract) = installed() else { return };
+    let page = printed();
+    for turn in [imageops::rotate90, imageops::rotate180, imageops::rotate270] {
+        let turned = turn(&page);
+        let file = png(&turned, turned.dimensions(), ExtendedColorType::L8);
+        assert_eq!(read(&tesseract, &file).text, LINES.join(" "));
+    }
+}
+
+#[test]
 fn the_pages_of_a_tiff_keep_their_numbers_after_one_without_text() {
     let Some(tesseract) = installed() else { return };
     let page = printed();

@@ -82,7 +82,7 @@ fn bold_text_that_is_struck_in_different_pieces_stands_once() {
 fn a_sentence_goes_on_across_the_running_heads_of_two_pages() {
     let bodies: [&[&str]; 4] = [
         &[
-            "The landlord keeps the roof in repair.",
+            "The landlord keeps the roof, the gutters and the outer walls in good repair.",
             "If the rent is late, the tenant owes a charge of",
         ],
         &["40 euros for each week.", "The garden belongs to the ground floor."],
