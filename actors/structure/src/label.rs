@@ -74,3 +74,13 @@ pub fn is_caption(text: &str) -> bool {
             is("exhibit") && is_set_off && has_digit
         }
 }
+
+/// Whether a text is an item such as `a. if the rent is late;`. Contracts number those by the styles of headings.
+pub(crate) fn is_lettered_sentence(text: &str) -> bool {
+    let label = text.split_whitespace().next().unwrap_or_default();
+    let letters = label.trim_start_matches('(').strip_suffix(['.', ')']).unwrap_or_default();
+    let end = text.trim_end().trim_end_matches(" and").trim_end_matches(" or");
+    (1..="viii".len()).contains(&letters.len())
+        && letters.bytes().all(|letter| letter.is_ascii_lowercase())
+        && end.ends_with(['.', ';', ',', ':'])
+}

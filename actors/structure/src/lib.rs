@@ -121,11 +121,13 @@ impl Structure {
         }
         let mut blocks = follow::completed(text, blocks);
         for block in &mut blocks {
-            if matches!(block.kind, Kind::Heading(_)) && block.bytes.len() > HEADING_BYTES_MAX {
+            let own = &text[block.bytes.clone()];
+            let is_text = own.len() > HEADING_BYTES_MAX || label::is_lettered_sentence(own);
+            if matches!(block.kind, Kind::Heading(_)) && is_text {
                 block.kind = Kind::Paragraph;
             }
             let may_be_item = block.kind == Kind::Paragraph && begins_line(text, block.bytes.start);
-            if let Some(label) = Label::of(&text[block.bytes.clone()]).filter(|_| may_be_item) {
+            if let Some(label) = Label::of(own).filter(|_| may_be_item) {
                 block.kind = Kind::Item(label.depth);
             }
         }

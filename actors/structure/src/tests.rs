@@ -190,3 +190,17 @@ fn a_clause_goes_on_with_the_numbers_of_the_headings_and_a_caption_begins_no_sec
     sections.dedup();
     assert_eq!(sections, ["Terms", "1. Use", "2. Fees", "Exhibit A - Names"]);
 }
+
+#[test]
+fn a_lettered_item_in_the_style_of_a_heading_begins_no_section() {
+    let text = "1. Use\n2. End\na. if the rent is late; or\n(b) It ends in May.\nc. Notices\n";
+    let mut start = 0;
+    let heading = |line: &str| {
+        let bytes = start..start + line.len();
+        start = bytes.end + 1;
+        Block { kind: Kind::Heading(2), bytes, place: None, area: None }
+    };
+    let structure = Structure::of_file(text, text.lines().map(heading).collect());
+    let sections = Vec::from_iter(structure.contexts(text).filter_map(|it| it.section));
+    assert_eq!(sections, ["1. Use", "2. End", "2. End", "2. End", "c. Notices"]);
+}

@@ -118,7 +118,10 @@ export function blocksOf({ text, isMarkdown, blockOf }, part) {
   const blocks = [];
   let { start } = part;
   let above;
-  for (const whole of text.slice(part.start, part.end).split('\n')) {
+  const lines = text.slice(part.start, part.end).split('\n');
+  // After the last line end, the next part begins.
+  if (part.end < text.length && !lines.at(-1)) lines.pop();
+  for (const whole of lines) {
     const line = whole.replace(/\r$/u, '');
     const end = start + line.length;
     const { stored, body = start } = blockOf({ start, end }) ?? {};

@@ -31,7 +31,10 @@ pub(super) fn of_band<'l, 'a>(
         label(line).is_some_and(|label| !label.starts_with(is_continuing))
             && values(line).next().is_some()
     };
-    if is_ruled && lines.iter().filter(is_record).nth(1).is_none() {
+    // A list of amounts may leave the first column empty.
+    let is_posting = |line: &&Line<'_>| line.len() > 2 && values(line).next().is_some();
+    let has_postings = !is_first && lines.iter().filter(is_posting).nth(2).is_some();
+    if is_ruled && !has_postings && lines.iter().filter(is_record).nth(1).is_none() {
         return vec![lines];
     }
     let header = lines.iter().position(|line| is_record(&line)).unwrap_or(lines.len());

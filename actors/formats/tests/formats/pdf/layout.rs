@@ -216,3 +216,21 @@ fn a_table_that_is_drawn_last_stands_above_the_text_below_it() {
         "These are free.\n\nRoom\tRent\nAttic\t410\nCellar\t180\n\nAsk for others."
     );
 }
+
+#[test]
+fn amounts_between_two_rules_are_rows_also_without_a_first_cell() {
+    let across = [712, 692, 640, 620].map(|y| format!("60 {y} m 500 {y} l S "));
+    let down = [60, 160, 280, 400, 500].map(|x| format!("{x} 712 m {x} 620 l S "));
+    let rows = [
+        (698, "Number|Payee|Work|Amount"),
+        (678, "|Baker|Roof|37.50"),
+        (664, "|Smith|Gate|21.00"),
+        (650, "|Mason|Wall|12.10"),
+        (626, "A7|Bank|Fee|9.20"),
+    ];
+    let row = |(y, row): (usize, &str)| -> String {
+        [70, 170, 290, 410].iter().zip(row.split('|')).map(|(&x, cell)| at(x, y, cell)).collect()
+    };
+    let read = page(across.concat() + &down.concat() + &rows.map(row).concat());
+    assert_eq!(read.text, rows.map(|(_, row)| row.replace('|', "\t")).join("\n"));
+}
