@@ -102,8 +102,8 @@ impl Baseline {
 #[derive(Debug, Default)]
 pub(crate) struct Baselines {
     pub(super) all: Vec<Baseline>,
-    /// The places at which each string was drawn.
-    strikes: HashMap<String, Vec<Point>>,
+    /// The places at which each string was drawn, with the covers before it.
+    strikes: HashMap<String, Vec<(Point, Option<u32>)>>,
 }
 
 impl Baselines {
@@ -113,11 +113,24 @@ impl Baselines {
         let step = (STRIKE_STEP * first.size).min(first.width / 2.0);
         let string = glyphs.iter().map(|glyph| &*glyph.text).collect();
         let places = self.strikes.entry(string).or_default();
-        let is_near = |place: &Point| place.distance_squared(first.origin) < step * step;
-        if places.iter().rev().take(STRIKES_MAX).any(is_near) {
+        let is_near = |one: Point, other: Point| one.distance_squared(other) < step * step;
+        let covers = first.ink.covers_before;
+        let mut recent = places.iter_mut().rev().take(STRIKES_MAX);
+        if let Some((_, before)) = recent.find(|(place, _)| is_near(*place, first.origin)) {
+            // A program that flattens transparency draws the text again above a box.
+            if *before < covers {
+                *before = covers;
+                let lines = self.all.iter_mut().rev().take(STRIKES_MAX);
+                let is_again =
+                    |old: &&mut Glyph| glyphs.iter().any(|new| is_near(old.origin, new.origin));
+                let own =
+                    lines.filter(|line| line.anchor.offset(first.origin).y.abs() < first.size);
+                let again = own.flat_map(|line| &mut line.glyphs).filter(is_again);
+                again.for_each(|old| old.ink.covers_before = covers);
+            }
             return;
         }
-        places.push(first.origin);
+        places.push((first.origin, covers));
         for glyph in glyphs {
             match self.all.last_mut().filter(|line| line.takes(&glyph)) {
                 Some(line) if line.has(&glyph) => {}

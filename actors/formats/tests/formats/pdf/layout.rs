@@ -73,6 +73,13 @@ fn words_under_a_black_box_are_only_scanned() {
 }
 
 #[test]
+fn words_that_are_drawn_again_above_a_box_stay() {
+    let line = at(72, 700, "The sum is 84000 euros.");
+    let read = page(format!("{line} 0.9 g 60 690 200 30 re f 0 g {line}"));
+    assert_eq!(read.text, "The sum is 84000 euros.");
+}
+
+#[test]
 fn bold_text_that_is_struck_in_different_pieces_stands_once() {
     let strikes = at(72, 700, "Total") + &at(72, 700, "Total due") + &at(108, 700, "due now");
     assert_eq!(page(strikes).text, "Total due now");
