@@ -6,7 +6,7 @@ mod skew;
 #[cfg(test)]
 mod tests;
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -125,8 +125,7 @@ impl Tesseract {
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         // The program reads all of its input before it writes. If it ends earlier, its status has the cause.
-        let _ =
-            child.stdin.take().ok_or(io::Error::from(io::ErrorKind::BrokenPipe))?.write_all(input);
+        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input));
         let output = child.wait_with_output()?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);

@@ -112,6 +112,7 @@ pub(crate) struct Call {
 
 /// Head of a message of the process. The body is the text of a document.
 #[derive(Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "nearly all replies are items")]
 pub(crate) enum Reply<T> {
     Item(Item),
     End(Result<T, ReadError>),

@@ -19,6 +19,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(250);
 const PAGE: u32 = 200;
 
 #[derive(Debug, clap::Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process has one command")]
 pub enum Command {
     /// Submit files as one job
     Submit(Submit),

@@ -114,6 +114,7 @@ impl Style {
             text.push_str(&next.text);
             area = area.union(next.area);
         }
+        let is_sentence = text.ends_with('.') && text.len() > SENTENCE_BYTES_MIN;
         let may_be_heading = last - first < HEADING_LINES_MAX
             && text
                 .chars()
@@ -122,7 +123,7 @@ impl Style {
                 .is_some()
             && !text
                 .starts_with(|first: char| first.is_lowercase() || "•−–-☒\u{fffd}".contains(first))
-            && !(text.ends_with('.') && text.len() > SENTENCE_BYTES_MIN)
+            && !is_sentence
             && !structure::is_caption(&text)
             && !text.ends_with([',', ';']);
         let is_bold = is_bold && self.has_bold_headings && text.len() <= BOLD_HEADING_BYTES_MAX;
@@ -224,7 +225,7 @@ fn ends_paragraph(lines: &[Segment], at: usize, step_max: f64) -> bool {
     let is_item = Label::of(&next.text).is_some()
         && (!is_full || !next.text.starts_with(|first: char| first == '(' || first.is_numeric()));
     !is_same_size(line.size, next.size)
-        || line.is_bold != next.is_bold && !(is_full && !ends_sentence(&line.text))
+        || line.is_bold != next.is_bold && (!is_full || ends_sentence(&line.text))
         || is_item
         || ends_sentence(&line.text) && (is_indented || !is_full || Label::of(&next.text).is_some())
 }

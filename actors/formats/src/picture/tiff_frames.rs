@@ -44,6 +44,10 @@ pub(super) fn frame(file: &[u8], page: u32) -> Result<Option<(GrayImage, Orienta
     let DecodingResult::U8(bytes) = decoder.read_image().map_err(damaged)? else {
         return Err(unknown());
     };
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other kinds go to Tesseract as they are"
+    )]
     let pixels = match colours {
         ColorType::Gray(1) => {
             let bit =

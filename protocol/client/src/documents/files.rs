@@ -93,7 +93,7 @@ impl Client {
 
     /// A page of the PDF or the picture of a version, as a PNG.
     pub async fn document_page(&self, id: &str, page: u32, version: Option<u64>) -> Reply<Bytes> {
-        let call = Call::get(DOCUMENTS).segment(id).segment("pages").segment(&page.to_string());
+        let call = Call::get(DOCUMENTS).segment(id).segment("pages").segment(page.to_string());
         Ok(self.download(call.query("version", version)).await?.map(|file| file.content))
     }
 
