@@ -1,4 +1,4 @@
-//! What a reader has found in the file of a document besides its text, and the pages that wait for OCR.
+//! These types hold the blocks and the source of a document's file, and the pages that wait for OCR.
 
 use serde::{Deserialize, Serialize};
 
