@@ -4,6 +4,7 @@
     score.py PROGRAM icdar FOLDER     ICDAR 2013: NAME.pdf with NAME-str.xml
     score.py PROGRAM scans FOLDER     NAME.tif with its true text in NAME.txt
     score.py PROGRAM clauses FOLDER   DOCX files, compared with the text that LibreOffice saves
+    score.py PROGRAM words FOLDER     PDF files, compared with the words of pdftotext
 """
 
 import json
@@ -129,6 +130,18 @@ def scans(folder: Path) -> None:
     print(f"words: {right} of {total}, {right / total:.1%}")
 
 
+def kept_words(folder: Path) -> None:
+    kept = total = kept_distinct = distinct = 0
+    for file, found in read(sorted(folder.glob("*.pdf"))).items():
+        printed = subprocess.run(["pdftotext", str(file), "-"], capture_output=True, check=False).stdout
+        theirs = words(printed.decode(errors="replace"))
+        both = theirs & words(found["text"])
+        print(f"{file.name}: {both.total()} of {theirs.total()} words")
+        kept, total = kept + both.total(), total + theirs.total()
+        kept_distinct, distinct = kept_distinct + len(both), distinct + len(theirs)
+    print(f"words: {kept} of {total}, {kept / total:.2%}; each once for a file: {kept_distinct / distinct:.2%}")
+
+
 def numbers(text: str) -> dict[str, list[str]]:
     """The labels before each beginning of a clause."""
     found: dict[str, list[str]] = {}
@@ -156,4 +169,5 @@ def clauses(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    {"olmocr": olmocr, "icdar": icdar, "scans": scans, "clauses": clauses}[sys.argv[2]](Path(sys.argv[3]))
+    SCORES = {"olmocr": olmocr, "icdar": icdar, "scans": scans, "clauses": clauses, "words": kept_words}
+    SCORES[sys.argv[2]](Path(sys.argv[3]))

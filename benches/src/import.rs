@@ -13,6 +13,8 @@ use crate::cpu;
 use crate::skep::{Limits, Skep, binary};
 use crate::table::{Table, line, preamble};
 
+pub(crate) mod files;
+
 const CHANGED: usize = 10;
 const DELETED: usize = 5;
 const FOLDERS: usize = 100;

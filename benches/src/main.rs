@@ -116,6 +116,8 @@ enum Command {
     Uploads(uploads::Plan),
     /// A folder of files through `skep documents import`: at first, and after a few changes
     Import(import::Plan),
+    /// The CPU time and the memory of an import of your own files
+    ImportFiles(import::files::Plan),
     /// Time and memory of nodes that scan a Parquet file and a .jsonl.zst of 50 MiB of text each
     Packed(uploads::packed::Plan),
     #[command(flatten)]
@@ -192,6 +194,7 @@ async fn run(command: Command) -> Result<()> {
         }
         Command::Uploads(plan) => uploads::run(&plan).await,
         Command::Import(plan) => import::run(&plan).await,
+        Command::ImportFiles(plan) => import::files::run(&plan).await,
         Command::Packed(plan) => uploads::packed::run(&plan).await,
         Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,
         Command::Derived(plan) => Box::pin(retrieval::derived::run(&plan)).await,
