@@ -95,6 +95,21 @@ async fn a_document_is_restricted_from_its_first_moment() {
     .await;
 }
 
+#[tier::api]
+async fn an_editor_by_grant_cannot_give_a_document_the_name_of_another_file() {
+    on_shared_nodes(async |cluster| {
+        let team = Team::on(cluster).await?;
+        let guest = team.user("guest", "viewer").await?;
+        let id = team.create(&team.key, json!({"text": "A draft."})).await?;
+        team.restrict(&id, grant("guest", "editor")).await?;
+        let line = format!("PATCH /v1/documents/{id}");
+        team.send(&guest, &line, json!({"title": "Salaries"})).await?.ok(200)?;
+        let renamed = team.send(&guest, &line, json!({"external_id": "hr/salaries.pdf"})).await?;
+        same("status", renamed.status, 403)
+    })
+    .await;
+}
+
 /// The reach of a user on one document: the statuses of two reads and a write, and the numbers of hits and rows.
 #[derive(Debug, PartialEq, Eq)]
 struct Reach {

@@ -7,6 +7,7 @@ mod skew;
 mod tests;
 
 use std::io::Write as _;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -127,6 +128,9 @@ impl Tesseract {
         // The program reads all of its input before it writes. If it ends earlier, its status has the cause.
         let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input));
         let output = child.wait_with_output()?;
+        if output.status.signal() == Some(rustix::process::Signal::TERM.as_raw()) {
+            return Err(ReadError::Unavailable("OCR was stopped".to_owned()));
+        }
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
             let cause = format_args!("Tesseract ended with {}: {}", output.status, said.trim());

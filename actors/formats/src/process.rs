@@ -245,6 +245,8 @@ impl Process {
             ReadError::Time(limits.cpu_s * WALL_FACTOR)
         } else if signal == Some(Signal::XCPU.as_raw()) {
             ReadError::Time(limits.cpu_s)
+        } else if signal == Some(Signal::TERM.as_raw()) {
+            ReadError::Unavailable("its process was stopped".to_owned())
         } else if output.contains("memory allocation") {
             ReadError::Memory(limits.memory_mib)
         } else if output.contains("stack overflow") {

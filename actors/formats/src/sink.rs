@@ -136,16 +136,23 @@ pub struct Document {
     pub error: Option<ReadError>,
 }
 
+/// Each row has a copy of the name of its sheet. Excel allows 31 characters.
+const SHEET_BYTES_MAX: usize = 124;
+
 impl Document {
     /// Appends it to the one text of its file, after a blank line.
     pub fn append_to(&self, text: &mut String, blocks: &mut Vec<Block>) {
         text.push_str(if text.is_empty() { "" } else { "\n\n" });
-        let place = self.sheet.as_deref().map(|name| Place::Sheet(name.into()));
+        let place = self
+            .sheet
+            .as_deref()
+            .map(|name| Place::Sheet(name[..name.floor_char_boundary(SHEET_BYTES_MAX)].into()));
         let row = place
             .is_some()
             .then(|| Block { place, ..Block::new(Kind::Paragraph, 0..self.text.len()) });
         blocks
             .extend(self.blocks.iter().cloned().chain(row).map(|block| block.shifted(text.len())));
+        blocks.truncate(structure::BLOCKS_MAX);
         text.push_str(&self.text);
     }
 }

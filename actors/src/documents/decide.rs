@@ -242,6 +242,10 @@ impl Decider<'_> {
                         .external_id
                         .as_ref()
                         .filter(|&id| document.external_id.as_ref() != Some(id));
+                    // An import writes to the document with the name of a file, and prunes the others.
+                    if renamed.is_some() {
+                        self.check(Some(&document), Action::Delete).map_err(Failure::Denied)?;
+                    }
                     let taken =
                         renamed.map(|id| ExternalId::record(document.collection.as_ref(), id));
                     decision.checks.extend(taken.map(|record| (record, Check::Absent)));

@@ -35,6 +35,8 @@ const TASK_BYTES_MAX: usize = 128 << 10;
 const TASK_TIME_MIN: Duration = Duration::from_millis(100);
 /// A longer wait for the results of a task ends it, as in a region whose nodes all drain.
 const TASK_WAIT: Duration = Duration::from_secs(120);
+/// The same for a scanned page. It outlasts the time limit of a parser, which ends a page for good.
+const PAGE_WAIT: Duration = Duration::from_secs(600);
 /// Blobs that are read or stored at a time.
 const BLOBS_AT_ONCE: usize = 16;
 /// Pending documents from whose sizes the time of all is estimated.
@@ -189,8 +191,9 @@ impl Indexes {
 /// Offers a task to the workers of a shard that this node owns, and waits for its results.
 #[boxed]
 pub async fn offer(router: &Router, group: &Group, task: Task) -> Results {
+    let wait = if task.is_ocr() { PAGE_WAIT } else { TASK_WAIT };
     let request = OwnerRequest::Derive(Box::new(task));
-    match tokio::time::timeout(TASK_WAIT, router.request_local(group.id(), &request)).await {
+    match tokio::time::timeout(wait, router.request_local(group.id(), &request)).await {
         Ok(Ok(OwnerResponse::Derived(results))) => results,
         Ok(Err(error)) => Err(error.to_string()),
         Ok(Ok(_)) | Err(_) => Err("no worker has done the task".to_owned()),

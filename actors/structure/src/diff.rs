@@ -45,13 +45,14 @@ pub fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     narrowed([old, new], [0..old.len(), 0..new.len()], deadline)
 }
 
-/// A text with the changes that two others have made to it. Where both have changed the same words, `first` wins.
+/// A text with the changes that two others have made to it. Where both have changed the same words, `first` wins. An
+/// insertion of `second` always stays.
 #[must_use]
 pub fn merged(base: &str, first: &str, second: &str, deadline: Instant) -> String {
     let own = hunks(base, first, deadline);
     let is_free = |[from, _]: &Hunk| {
         let next = own.get(own.partition_point(|[other, _]| other.end <= from.start));
-        next.is_none_or(|[other, _]| from.end <= other.start)
+        from.is_empty() || next.is_none_or(|[other, _]| from.end <= other.start)
     };
     let others = hunks(base, second, deadline).into_iter().filter(is_free);
     let others = others.map(|[from, to]| (from, &second[to]));
@@ -61,7 +62,9 @@ pub fn merged(base: &str, first: &str, second: &str, deadline: Instant) -> Strin
     let mut text = String::new();
     let mut done = None;
     for (from, words) in all {
-        text.push_str(&base[done.unwrap_or(0)..from.start]);
+        let copied = done.unwrap_or(0);
+        let from = from.start.max(copied)..from.end.max(copied);
+        text.push_str(&base[copied..from.start]);
         // Insertions at one place would run into each other.
         let is_apart = text.ends_with('\n') || words.starts_with('\n') || words.is_empty();
         if done == Some(from.start) && from.is_empty() && !is_apart {

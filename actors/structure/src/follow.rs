@@ -50,6 +50,9 @@ impl Structure {
 fn pieces(new: &str, hunks: &[Hunk], bytes: &Range<usize>) -> Vec<Range<usize>> {
     let before =
         hunks.partition_point(|[from, _]| from.start < bytes.start || from.end <= bytes.start);
+    if hunks[..before].last().is_some_and(|[from, _]| from.end > bytes.end) {
+        return Vec::new();
+    }
     let within = hunks.partition_point(|[from, _]| from.start < bytes.end);
     let mut start = hunks[..before]
         .last()

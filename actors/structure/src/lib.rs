@@ -26,6 +26,9 @@ pub const AREA_UNITS: u16 = 10_000;
 /// A longer first sentence of a clause is not its title.
 const CLAUSE_TITLE_BYTES_MAX: usize = 60;
 const STORED_BYTES_MAX: u64 = 64 << 20;
+/// Stored bytes of the account of a file, and of a block. They bound the stored form for a short text.
+const SOURCE_BYTES_MAX: u64 = 1 << 20;
+const BLOCK_BYTES_MAX: u64 = 256;
 
 /// A heading, a paragraph or another part of a text. A paragraph that goes on in the next column or on the next page is
 /// several blocks on one line.
@@ -156,7 +159,9 @@ impl Structure {
     #[must_use]
     pub fn decode(stored: &[u8], text: &str) -> Option<Self> {
         let mut bytes = Vec::new();
-        zstd::Decoder::new(stored).ok()?.take(STORED_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+        let bytes_max =
+            STORED_BYTES_MAX.min(SOURCE_BYTES_MAX + BLOCK_BYTES_MAX * text.len() as u64);
+        zstd::Decoder::new(stored).ok()?.take(bytes_max).read_to_end(&mut bytes).ok()?;
         let structure: Self = rmp_serde::from_slice(&bytes).ok()?;
         (structure.text_bytes == text.len() && fit(&structure.blocks, text)).then_some(structure)
     }
@@ -192,6 +197,8 @@ impl Structure {
             if let Some(number) = number {
                 next_clause = section.map(|_| number + 1);
             }
+            // Each hit copies the name, and an edit can make it as long as the text.
+            let section = section.map(|name| &name[..name.floor_char_boundary(HEADING_BYTES_MAX)]);
             context.section = section.or(context.section);
             if !self.continues_table(text, at) {
                 context.header = (block.kind == Kind::Row).then(|| &text[block.bytes.clone()]);

@@ -171,6 +171,16 @@ fn a_merge_keeps_both_changes_and_prefers_the_first() {
     );
     assert_eq!(merged("In 30 days.", "In 60 days.", "In 90 days."), "In 60 days.");
     assert_eq!(merged("", "A note.", "The scan."), "A note.\n\nThe scan.");
+    let around = merged("One\nTwo\nFour\nFive\n", "One\nFive\n", "One\nTwo\nThree\nFour\nFive\n");
+    assert_eq!(around, "One\nThree\nFive\n");
+}
+
+#[test]
+fn the_name_of_a_section_is_short_whatever_its_line() {
+    let text = format!("1.1{}Fees\nThey are due.", " ".repeat(5_000));
+    let structure = Structure::inferred(&text);
+    let longest = structure.contexts(&text).filter_map(|it| Some(it.section?.len())).max();
+    assert_eq!(longest, Some(HEADING_BYTES_MAX));
 }
 
 #[test]

@@ -55,8 +55,8 @@ impl Decider<'_> {
             Some(_) | None => None,
         };
         let mut written = self.create_or_update(found, new).await?;
-        // A new version has the new access too.
-        written.writes.extend(restricted.filter(|_| written.status == WriteStatus::Unchanged));
+        // A new version has the new access too, and so has any later write of the record.
+        written.writes.splice(..0, restricted.filter(|_| written.status == WriteStatus::Unchanged));
         written.writes.extend(lineage.as_ref().map(Write::put).transpose()?);
         Ok(written)
     }

@@ -34,7 +34,8 @@ pub(super) async fn update(
     let mut files = Vec::new();
     for file in listed.into_iter().filter(|file| file.collection.as_deref() == collection) {
         let id = file.external_id;
-        if new.get(&id) == Some(&file.reason) {
+        // The list does not tell whether an entry is restricted.
+        if !options.restricted && new.get(&id) == Some(&file.reason) {
             new.remove(&id);
         } else if !new.contains_key(&id)
             && (plan.coverage.contains_key(&id) || plan.archives.contains(&id) || is_missing(&id))
