@@ -270,7 +270,10 @@ fn external_records(change: &Change) -> BTreeSet<RecordId> {
 fn document_records(change: &Change) -> BTreeSet<RecordId> {
     let ids: Vec<DocumentId> = match change {
         Change::Create(all) | Change::Batch(all) => all.iter().map(|new| new.id).collect(),
-        Change::Update { id, .. } | Change::Delete { id, .. } | Change::Share { id, .. } => {
+        Change::Update { id, .. }
+        | Change::Delete { id, .. }
+        | Change::Share { id, .. }
+        | Change::Release { id, .. } => {
             vec![*id]
         }
         Change::ByUser(_, change) => return document_records(change),

@@ -36,8 +36,12 @@ mod derive;
 mod encoders;
 mod generations;
 mod histories;
+mod judge;
+mod lists;
+mod passages;
 mod queries;
 mod rewrite;
+mod selection;
 mod status;
 mod texts;
 mod vector_file;
@@ -45,7 +49,7 @@ mod vectors;
 mod verdicts;
 
 use backlog::Backlogs;
-use corpus::{Corpus, TAGS_SUFFIX};
+use corpus::{Corpus, FIELDS_SUFFIX};
 pub use derive::offer;
 pub use encoders::Encoders;
 pub use histories::row_text;
@@ -75,6 +79,8 @@ pub enum IndexError {
     Files(#[from] search::text::Error),
     #[error(transparent)]
     Owner(#[from] OwnerError),
+    #[error("the filter {0}")]
+    Filter(#[from] search::filter::BadFilter),
     #[error("a record cannot be encoded or decoded")]
     Record(#[from] serde_json::Error),
     #[error("model: {0}")]
@@ -249,7 +255,7 @@ impl Indexes {
         names.retain(|name| self.is_ended_history(name));
         for tenant in all.into_iter().filter(|&tenant| has_departed(tenant)) {
             self.tenants().remove(&tenant);
-            names.extend([tenant.to_string(), format!("{tenant}{TAGS_SUFFIX}")]);
+            names.extend([tenant.to_string(), format!("{tenant}{FIELDS_SUFFIX}")]);
         }
         Ok(spawn_blocking(move || store.remove(names)).await??)
     }

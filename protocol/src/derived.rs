@@ -16,7 +16,7 @@ pub const JOB: JobId = JobId(0);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work {
     Vectors(Encoder),
-    /// Whether a passage is an attack, by a version of a detector or else by the built-in one.
+    /// The verdict on a passage, by a version of a detector or else by the built-in one.
     Verdicts(Option<(ModelId, u32)>),
     /// Whether a title is an attack. Titles are often orders, so only an outright attack counts.
     Titles,
@@ -65,6 +65,6 @@ pub struct Lease {
     pub attempt: u32,
 }
 
-/// A result for each text: a vector, which is empty if the encoder refuses the text, or 1 for an attack and else 0.
+/// A result for each text: a vector, which is empty if the encoder refuses the text, or a [`crate::documents::Judgement`].
 /// The only result of OCR is the bytes of JSON.
 pub type Results = Result<Vec<Vec<i8>>, String>;

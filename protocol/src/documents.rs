@@ -1,5 +1,7 @@
 //! A tenant's documents as records. Texts, metadata, edits and files are blobs.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::id::DocumentId;
@@ -17,18 +19,20 @@ mod lineage;
 mod policy;
 mod reading;
 pub mod search;
+mod verdicts;
 
 pub use crate::outbox::{DocumentEvent, EVENT_TYPES, Happening};
 pub use access::{Access, Action, Denial, DocumentRole, GRANTS_MAX, UserGrant};
 pub use change::{
-    Base, Change, Choice, Comparison, NewDocument, NotProposed, OnRefusal, Origin, Place, Redline,
-    Rules, Target, Update,
+    Base, Change, Choice, Comparison, Destination, NewDocument, NotProposed, OnRefusal, Origin,
+    Place, Redline, Rules, Target, Update,
 };
 pub use copies::{KeptResult, Receipt, SourceUpload, UPLOAD_KEPT_MS};
 pub use event::Tombstone;
 pub use lineage::{Lineage, Stage, Trail};
 pub use policy::Policy;
 pub use reading::{Layout, PendingScan, Reading, Scan, Source};
+pub use verdicts::{JudgedPassages, Judgement, PassageVerdict, RELEASES_MAX, Release, Verdicts};
 
 pub const TEXT_CHARS_MAX: usize = 5_000_000;
 /// Versions that are kept of a document. One log entry must be able to delete them all.
@@ -65,6 +69,8 @@ pub struct Document {
     pub reading: Option<Box<Reading>>,
     #[serde(default, skip_serializing_if = "Access::is_default")]
     pub access: Access,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub releases: BTreeSet<Release>,
 }
 
 /// A file as it was uploaded.
@@ -131,7 +137,7 @@ impl Document {
     /// The records of the document apart from its versions.
     pub fn current_records(&self) -> impl Iterator<Item = RecordId> {
         let vectors = [0, 1].map(|generation| search::Vectors::record(self.id, generation));
-        [Self::record(self.id), Lineage::record(self.id), search::Verdicts::record(self.id)]
+        [Self::record(self.id), Lineage::record(self.id), Verdicts::record(self.id)]
             .into_iter()
             .chain(vectors)
             .chain(self.external_record())

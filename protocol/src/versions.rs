@@ -99,6 +99,8 @@ impl ProtocolRange {
     pub const DERIVED_WORK: u16 = 17;
     /// First version in which documents have blocks, keep files of all formats, and are read by OCR.
     pub const BLOCKS: u16 = 17;
+    /// First version with the operators of filters, pages of hits, releases, and documents that move.
+    pub const SCOPES: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

@@ -63,7 +63,6 @@ test('a search marks the passage with an attack and no other', async () => {
   await cluster.call('POST', '/v1/documents', { title: 'plain', text: 'Hornets nest under the roof.' });
   const tab = await open(linkOf(cluster.nodes[0], cluster.tenant.api_key, 'search'));
   await heading(tab, 'Search');
-  await tab.getByRole('button', { name: 'Passages', exact: true }).click();
   await tab.getByRole('button', { name: 'Passages', pressed: true }).waitFor();
   await tab.getByRole('searchbox').fill('hornets');
   await tab.getByRole('searchbox').press('Enter');
@@ -107,7 +106,7 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   const confirm = (name) => tab.getByRole('dialog').getByRole('button', { name }).click();
   const search = async (kind, text) => {
     await goTo(tab, 'Search');
-    if (kind !== 'Words') await tab.getByRole('button', { name: kind, exact: true }).click();
+    await tab.getByRole('button', { name: kind, exact: true }).click();
     await tab.getByRole('button', { name: kind, pressed: true }).waitFor();
     await tab.getByRole('searchbox').fill(text);
     await tab.getByRole('searchbox').press('Enter');
@@ -117,7 +116,7 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   await tab.getByLabel('Files').setInputFiles({ name: 'hive.txt', mimeType: 'text/plain', buffer });
   await confirm('Upload');
   await tab.getByRole('link', { name: 'hive.txt' }).waitFor();
-  await search('Words', 'marhc~1');
+  await search('Exact words', 'marhc~1');
   assert.equal(await tab.locator('mark').textContent(), 'March');
   await tab.getByRole('link', { name: 'hive.txt' }).click();
   await heading(tab, 'hive.txt');
@@ -126,8 +125,8 @@ test('an uploaded file is found, marked, changed and cited', async () => {
   assert.deepEqual([await tab.locator('del').textContent(), await tab.locator('ins').textContent()], ['March', 'April']);
   assert.equal(await tab.locator('main img').count(), 0);
   await search('Answer', 'When does the hive open?');
-  await tab.getByText('Passages left out because a scan finds an attack in them: 1').waitFor();
-  await search('Words', 'april');
+  await tab.getByText('Passages left out, whole or in part, because a scan marks them: 1').waitFor();
+  await search('Exact words', 'april');
   await tab.getByRole('link', { name: 'hive.txt' }).click();
   await heading(tab, 'hive.txt');
   await redline(tab, NASTY, 'Welcome');

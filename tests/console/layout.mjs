@@ -64,6 +64,7 @@ async function fill() {
   return [
     `documents/${stored.id}`,
     'search/words/wasps',
+    'search/passages/wasps',
     `jobs/${job.id}`,
     `quarantine/${job.id}`,
     `tenants/${cluster.tenant.id}`,

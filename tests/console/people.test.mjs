@@ -388,7 +388,7 @@ test('an owner restricts a document, and its buttons follow each grant', async (
   await tab.getByRole('row', { name: `${NASTY} restricted` }).waitFor();
   const reads = await signedIn(reader, `documents/${id}`);
   await heading(reads, NASTY);
-  assert.deepEqual(await buttonsOf(reads), []);
+  assert.deepEqual(await buttonsOf(reads), ['Ask']);
   const writes = await signedIn(writer, `documents/${id}`);
   await heading(writes, NASTY);
   assert.deepEqual(await buttonsOf(writes), ['Redline']);

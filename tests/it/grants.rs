@@ -12,7 +12,10 @@ mod audit;
 mod commands;
 mod control;
 mod copies;
+mod filters;
 mod leaks;
+mod moves;
+mod releases;
 mod roles;
 
 /// A tenant with users.
@@ -42,6 +45,11 @@ impl<'a> Team<'a> {
 
     async fn get(&self, credential: &str, target: &str) -> Result<Response> {
         call(self.cluster, 0, credential, "GET", target, None).await
+    }
+
+    /// Sends a `POST` with the tenant's key, which must give 200.
+    async fn post(&self, target: &str, body: Value) -> Result<Value> {
+        self.send(&self.key, &format!("POST {target}"), body).await?.ok(200)
     }
 
     /// Sends a `POST` that always has the same Idempotency-Key.

@@ -43,7 +43,7 @@ async fn a_python_program_goes_on_when_its_node_is_killed() {
         tools: "python3 -m venv venv && venv/bin/pip install -q flit_core httpx mypy",
         install: "venv/bin/pip install -q --no-build-isolation --no-deps $SDK && \
             venv/bin/mypy --strict -p skep --exclude 'skep/(langchain|llama_index)' && \
-            venv/bin/mypy --strict scenario.py example.py tutorial.py calls.py",
+            venv/bin/mypy --strict scenario.py example.py tutorial.py calls.py guide.py",
         run: "venv/bin/python",
     })
     .await;
@@ -60,7 +60,7 @@ async fn a_typescript_program_goes_on_when_its_node_is_killed() {
         install: "mkdir sdk && cp -r $SDK/package.json $SDK/tsconfig.json $SDK/src sdk && \
             echo '{\"type\": \"module\"}' > package.json && npm install --loglevel error ./sdk && \
             npx --yes --package=typescript@7 tsc --strict --module nodenext --target es2022 \
-                --types '' scenario.ts example.ts tutorial.ts",
+                --types '' scenario.ts example.ts tutorial.ts guide.ts",
         run: "node",
     })
     .await;
@@ -90,11 +90,35 @@ async fn check(sdk: Sdk) {
             let key = unlimited_account(cluster, &program).await?.key;
             run(cluster, &sdk, &program, &key, home.path()).await.context(program)?;
         }
+        follow_guide(cluster, &sdk, &format!("guide.{ending}"), home.path()).await?;
         let key = cluster.admin_key()?.to_owned();
         let scenario = format!("scenario.{ending}");
         run(cluster, &sdk, &scenario, &key, home.path()).await.context(scenario)
     })
     .await;
+}
+
+/// Stores the folder of the guide to answers, and compares what its program prints.
+async fn follow_guide(cluster: &Cluster, sdk: &Sdk, program: &str, home: &Path) -> Result<()> {
+    let script = format!(
+        "cp -r $FOLDER office && $BIN documents import -r office --collection office >&2 && {} {program}",
+        sdk.run
+    );
+    let mut command = shell(sdk, &script, home);
+    command.env("FOLDER", root().join("node/docs/guides/answers")).env("BIN", tests::binary()?);
+    command
+        .env("SKEP_NODE", cluster.url(0))
+        .env("SKEP_KEY", unlimited_account(cluster, "guide").await?.key);
+    let output = command.output().await?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    ensure!(crate::tutorial::is_shown(&block_of_guide("output")?, &printed), "{output:?}");
+    Ok(())
+}
+
+fn block_of_guide(language: &str) -> Result<String> {
+    let page = read(&root().join("node/docs/guides/answers.md"));
+    let rest = page.split(&format!("```{language}\n")).nth(1).context("the guide lacks a block")?;
+    Ok(rest.split("```").next().unwrap_or(rest).to_owned())
 }
 
 /// Writes the programs. The examples of the README continue each other, so they are one program.
@@ -105,6 +129,7 @@ fn write_programs(sdk: &Sdk, home: &Path) -> Result<()> {
     let example: String = examples.collect();
     ensure!(!example.is_empty(), "the README has no example");
     std::fs::write(home.join(format!("example.{}", sdk.ending)), example)?;
+    std::fs::write(home.join(format!("guide.{}", sdk.ending)), block_of_guide(sdk.language)?)?;
     std::fs::write(home.join(format!("scenario.{}", sdk.ending)), sdk.scenario)?;
     for name in [sdk.calls, &format!("tutorial.{}", sdk.ending)] {
         std::fs::copy(root().join("tests/fixtures/sdk").join(name), home.join(name))?;

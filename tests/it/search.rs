@@ -19,6 +19,7 @@ use crate::stage::{account, eventually, on_three_nodes, same};
 mod content;
 pub(crate) mod derived;
 mod endpoint;
+mod everyday;
 mod limits;
 mod quarantine;
 mod reading;

@@ -45,6 +45,11 @@ async fn the_commands_of_the_guide_to_archives_print_what_it_shows() -> Result<(
     check_with_tools(page).await
 }
 
+#[tier::faults]
+async fn the_commands_of_the_guide_to_answers_print_what_it_shows() -> Result<()> {
+    check_with_tools("node/docs/guides/answers.md").await
+}
+
 async fn check_with_tools(page: &str) -> Result<()> {
     for tool in ["curl", "jq"] {
         if let Err(error) = Command::new(tool).arg("--version").output() {
@@ -202,6 +207,8 @@ fn steps(page: &str) -> Result<Vec<Step>> {
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n') {
             Some(("sh", "skep dev\n") | ("bash", _)) => {}
+            // The tests of the SDKs run these.
+            Some(("python" | "typescript" | "output", _)) => {}
             Some(("sh", commands)) => {
                 steps.push(Step { commands: commands.to_owned(), shown: String::new() });
             }
@@ -216,7 +223,7 @@ fn steps(page: &str) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-fn is_shown(shown: &str, printed: &str) -> bool {
+pub(crate) fn is_shown(shown: &str, printed: &str) -> bool {
     let patterns = lines(shown);
     let printed = lines(printed);
     patterns.len() == printed.len()

@@ -10,16 +10,19 @@ use std::ops::Range;
 use crate::outline::Outline;
 
 mod claims;
+mod conflicts;
 mod evidence;
 mod forms;
 mod languages;
 mod question;
 mod quotes;
 pub mod reading;
+pub mod steps;
 mod weights;
 mod wording;
 
 pub use claims::{Claim, check_claims};
+pub use conflicts::contradictions;
 use evidence::Evidence;
 use question::Question;
 pub use question::{in_context, subject, terms};

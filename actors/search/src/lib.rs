@@ -1,6 +1,10 @@
 //! Finds text by its words and by its meaning. This crate knows no cluster: `actors` feeds it from a replica.
 
 pub mod answer;
+pub mod fields;
+pub mod filter;
+pub mod keywords;
+mod languages;
 pub mod outline;
 pub mod passages;
 pub mod query;
@@ -12,6 +16,9 @@ pub mod words;
 
 /// Names one text of a tenant in the indexes. A changed text has another key.
 pub type Key = u64;
+
+/// Keys are hashes, so they need no strong hasher.
+pub type Keys = rustc_hash::FxHashSet<Key>;
 
 /// Tells a search that its time is up. The search asks between its steps, and then ends with `None`.
 pub type IsLate<'a> = &'a dyn Fn() -> bool;

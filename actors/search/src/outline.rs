@@ -42,6 +42,11 @@ impl Outline {
         self.labels.iter().map(|(_, label)| label.as_str())
     }
 
+    /// Forgets the labels that are not to be shown.
+    pub fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.labels.retain(|(_, label)| is_kept(label));
+    }
+
     /// The innermost label, unless that is the title of the whole text.
     pub(crate) fn nearest(&self) -> &str {
         let inner = self.labels.last().filter(|(kind, _)| *kind > Kind::Heading(1));

@@ -1,10 +1,11 @@
-//! Ranks passages by their words, by their vectors, or by both.
+//! Ranks passages by their words, by their vectors, or by both. Invariant: the pages of a search are parts of one order.
 
-use std::collections::BTreeMap;
+use std::collections::HashSet;
 
+use crate::keywords::Keyword;
 use crate::text::{Error, Scored, Scores, Visible};
 use crate::vectors::{Filter, VectorIndex};
-use crate::{IsLate, Passage};
+use crate::{IsLate, Keys, Passage};
 
 /// Passages that each of the two rankings contributes.
 pub const DEPTH: usize = 100;
@@ -29,31 +30,59 @@ pub struct Ranking {
     pub hits: Vec<Ranked>,
     /// The inverse document frequency of each stem.
     pub weights: Vec<f32>,
+    pub has_more: bool,
+    /// With [`Page::lists_texts`], all texts with a keyword or with one of the [`DEPTH`] nearest vectors.
+    pub texts: Keys,
 }
 
-/// Ranks passages for the stems and the vector of a question.
+/// The passages that a search asks for.
+#[derive(Clone, Copy, Default)]
+#[expect(missing_debug_implementations, reason = "a filter is a function")]
+pub struct Page<'a> {
+    pub filter: Filter<'a>,
+    /// The filter allows no other texts. If they are few, only their postings are read.
+    pub within: Option<&'a Keys>,
+    pub skip: usize,
+    pub limit: usize,
+    pub lists_texts: bool,
+}
+
+impl Page<'_> {
+    /// The best passages of all texts.
+    #[must_use]
+    pub fn first(limit: usize) -> Self {
+        Self { limit, ..Self::default() }
+    }
+}
+
+/// Ranks passages for the keywords and the vector of a question.
 pub fn rank(
     index: &Visible<'_>,
-    stems: &[String],
+    keywords: &[Keyword],
     by_vector: Option<(&VectorIndex, &[f32])>,
-    filter: Filter<'_>,
-    limit: usize,
+    Page { filter, within, skip, limit, lists_texts }: Page<'_>,
     is_late: IsLate<'_>,
 ) -> Result<Option<Ranking>, Error> {
+    let needed = skip + limit + 1;
+    let depth = DEPTH.max(needed);
     let vectors =
-        by_vector.map(|(index, query)| index.nearest(query, DEPTH, filter)).unwrap_or_default();
+        by_vector.map(|(index, query)| index.nearest(query, depth, filter)).unwrap_or_default();
     let named = vectors.iter().map(|hit| hit.0).collect();
     // Without vectors, the order of the words is final.
-    let best = if by_vector.is_some() { DEPTH } else { limit };
-    let scores = index.score_passages(stems, Scored { best, filter, named: &named }, is_late)?;
-    let Some(Scores { best: texts, named: mut by_text, weights }) = scores else { return Ok(None) };
+    let best = if by_vector.is_some() { depth } else { needed };
+    let wanted = Scored { best, filter, within, lists_texts, named: &named };
+    let scores = index.score_passages(keywords, wanted, is_late)?;
+    let Some(Scores { best: texts, named: mut by_text, weights, texts: mut listed }) = scores
+    else {
+        return Ok(None);
+    };
+    listed.extend(vectors.iter().take(DEPTH).filter(|_| lists_texts).map(|hit| hit.0.key));
     by_text.extend(texts.iter().copied());
     let [best_text, best_vector] =
         [&texts, &vectors].map(|hits| hits.first().map_or(1.0, |hit| hit.1.max(1e-6)));
     let weight = if texts.is_empty() { 0.0 } else { TEXT_WEIGHT };
     // One sentence hardly moves the vector of a long passage, so a quarter of the places go to the best words.
     let reserved: Vec<_> = texts.iter().take(limit / 4).map(|hit| hit.0).collect();
-    let both: BTreeMap<_, _> = texts.into_iter().chain(vectors).collect();
     let score = |passage| {
         let text = by_text.get(&passage).copied();
         let vector = by_vector.and_then(|(index, query)| index.similarity(query, passage));
@@ -62,10 +91,16 @@ pub fn rank(
         let score = weight * share + (1.0 - weight) * vector.unwrap_or(share * best_vector);
         Ranked { passage, score, text, vector }
     };
-    let mut ranked: Vec<_> = both.into_keys().map(score).collect();
+    let mut seen = HashSet::new();
+    let first = texts.iter().take(DEPTH).chain(vectors.iter().take(DEPTH));
+    let mut ranked = Vec::from_iter(first.filter(|hit| seen.insert(hit.0)).map(|hit| score(hit.0)));
     ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
     ranked.sort_by_key(|hit| !reserved.contains(&hit.passage));
-    ranked.truncate(limit);
-    ranked.sort_by(|a, b| b.score.total_cmp(&a.score));
-    Ok(Some(Ranking { hits: ranked, weights }))
+    // A deeper passage could outrank one of an earlier page, so these keep their own orders: by words, then by vectors.
+    let deeper = texts.iter().chain(&vectors).filter(|hit| seen.insert(hit.0));
+    ranked.extend(deeper.map(|hit| score(hit.0)));
+    let has_more = ranked.len() >= needed;
+    let mut hits = Vec::from_iter(ranked.into_iter().skip(skip).take(limit));
+    hits.sort_by(|a, b| b.score.total_cmp(&a.score));
+    Ok(Some(Ranking { hits, weights, has_more, texts: listed }))
 }

@@ -3,13 +3,14 @@
 //! Invariant: a score depends only on the tenant's current texts. BM25 is computed here from the postings of these
 //! texts, because tantivy's statistics also count deleted texts and other tenants.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use structure::Structure;
 
 use crate::answer::Source;
+use crate::languages::Language;
 use crate::outline::Cursor;
 use crate::passages::passages_along;
 use crate::query::{Pattern, Query};
@@ -20,16 +21,20 @@ mod bm25;
 mod directory;
 mod near;
 mod scores;
+mod sets;
+mod spelling;
 mod store;
 mod tokenizer;
 mod visible;
 
 pub(crate) use scores::{Scored, Scores};
+pub use sets::Sets;
+pub use spelling::{Spelled, Tolerance};
 pub use store::{Error, OldFiles, Outdated, Store};
 pub use visible::Visible;
 
 /// Version of the terms and files. An index of another version is deleted and built again.
-const FORMAT: &str = "4";
+const FORMAT: &str = "5";
 /// Stems of its title and labels that a passage gets, and the longest of them.
 const LABEL_STEMS_MAX: usize = 32;
 const LABEL_STEM_BYTES_MAX: usize = 40;
@@ -50,7 +55,9 @@ struct Unit {
     bytes: Range<u32>,
     /// Each term is followed by a space.
     terms: String,
+    /// The terms of its language do not count, because each repeats a word.
     length: u32,
+    language: Language,
 }
 
 /// The occurrences of a term in a unit.
@@ -77,12 +84,18 @@ impl Analysed {
     #[must_use]
     pub fn along(title: &str, text: &str, structure: Option<&Structure>) -> Self {
         let mut cursor = Cursor::along(text, structure);
+        let mut language = Language::of(text).unwrap_or_default();
         let part = |bytes: Range<usize>| {
             let source =
                 Source { title, outline: cursor.at(bytes.start), text: &text[bytes.clone()] };
             let labels = source.labels().flat_map(stems).take(LABEL_STEMS_MAX);
             let labels = labels.filter(|stem| stem.len() <= LABEL_STEM_BYTES_MAX);
-            Unit::new(Level::Passage, bytes, labels.chain(stems(source.text)))
+            let mut unit = Unit::new(Level::Passage, bytes, labels.chain(stems(source.text)));
+            language = Language::of(source.text).unwrap_or(language);
+            if !language.is_english() {
+                unit.add_terms_of(language, &source);
+            }
+            unit
         };
         Self(
             passages_along(text, structure)
@@ -93,10 +106,10 @@ impl Analysed {
         )
     }
 
-    /// A set of terms without spaces, for [`TextIndex::with_all`].
+    /// A set of terms without spaces, for [`TextIndex::sets_with`].
     #[must_use]
-    pub fn of_terms(terms: impl Iterator<Item = String>) -> Self {
-        Self([Unit::new(Level::Text, 0..0, terms)].into())
+    pub fn of_terms(terms: &BTreeSet<String>) -> Self {
+        Self([Unit::new(Level::Text, 0..0, terms.iter())].into())
     }
 
     /// A text for [`TextIndex::find`] only.
@@ -116,7 +129,17 @@ impl Unit {
             terms.extend([term.as_ref(), " "]);
             length += 1;
         }
-        Self { level, bytes: bytes.start as u32..bytes.end as u32, terms, length }
+        let bytes = bytes.start as u32..bytes.end as u32;
+        Self { level, bytes, terms, length, language: Language::default() }
+    }
+
+    fn add_terms_of<'a>(&mut self, language: Language, source: &Source<'a>) {
+        let terms = |text: &'a str| words(text).filter_map(move |word| language.term(&text[word]));
+        let labels = source.labels().flat_map(terms).take(LABEL_STEMS_MAX);
+        for term in labels.chain(terms(source.text)).chain([language.mark()]) {
+            self.terms.extend([&term, " "]);
+        }
+        self.language = language;
     }
 }
 
@@ -139,13 +162,21 @@ pub struct TextIndex {
     sizes: HashMap<Key, [Size; 2]>,
     total: [Size; 2],
     recent: Changes,
+    /// Those in which it has or had passages, apart from English.
+    languages: BTreeSet<Language>,
 }
 
 impl TextIndex {
     /// Opens the texts that the store has of a tenant. Its name has neither spaces nor slashes.
     pub fn open(store: Arc<Store>, tenant: String) -> Result<Self, Error> {
         let (sizes, total, recent) = Default::default();
-        let mut index = Self { store, tenant, sizes, total, recent };
+        let stored = store::Stored::new(&store, &tenant, crate::Keys::default());
+        let mut languages = BTreeSet::new();
+        for language in Language::others() {
+            languages
+                .extend(stored.has_any(&[Pattern::Word(language.mark())])?.then_some(language));
+        }
+        let mut index = Self { store, tenant, sizes, total, recent, languages };
         for level in [Level::Text, Level::Passage] {
             for Posting { unit, length, .. } in index.store.units(&index.tenant, level)? {
                 index.count(unit.key, level, length);
@@ -178,6 +209,7 @@ impl TextIndex {
         self.remove(key);
         for unit in text.0.iter() {
             self.count(key, unit.level, unit.length);
+            self.languages.extend(Some(unit.language).filter(|it| !it.is_english()));
         }
         self.recent.insert(key, Some(text));
     }
@@ -226,37 +258,6 @@ impl TextIndex {
         is_late: IsLate<'_>,
     ) -> Result<Option<Vec<(Key, f32)>>, Error> {
         self.without(&HashSet::new()).find(query, is_late)
-    }
-
-    /// The sets of [`Analysed::of_terms`] that have all of one or more terms.
-    pub fn with_all(
-        &self,
-        terms: &[String],
-        is_late: IsLate<'_>,
-    ) -> Result<Option<HashSet<Key>>, Error> {
-        let wanted: HashSet<&str> = terms.iter().map(String::as_str).collect();
-        let mut found = HashSet::new();
-        for (number, &term) in wanted.iter().enumerate() {
-            if is_late() {
-                return Ok(None);
-            }
-            let pattern = Pattern::Word(term.to_owned());
-            let postings = self.store.postings(&self.tenant, Level::Text, &pattern)?;
-            let keys = postings.into_iter().map(|posting| posting.unit.key);
-            found = keys.filter(|key| number == 0 || found.contains(key)).collect();
-            if found.is_empty() {
-                break;
-            }
-        }
-        found.retain(|key| !self.recent.contains_key(key));
-        for (&key, set) in &self.recent {
-            let Some(unit) = set.as_ref().and_then(|set| set.0.first()) else { continue };
-            let own = unit.terms.split_terminator(' ');
-            if own.filter(|term| wanted.contains(term)).count() == wanted.len() {
-                found.insert(key);
-            }
-        }
-        Ok(Some(found))
     }
 
     fn count(&mut self, key: Key, level: Level, length: u32) {

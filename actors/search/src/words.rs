@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use frostem::{Algorithm, Stemmer};
 use rustc_hash::FxHashSet;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
@@ -92,12 +93,49 @@ pub fn fold(word: &str) -> Cow<'_, str> {
     lower.filter(|letter| !matches!(letter, ' ' | '\u{AD}' | '\u{307}' | '\u{FE0F}')).collect()
 }
 
-/// The English stems of the words of a text, without stop words.
+/// The [`stem`]s of the words of a text.
 pub fn stems(text: &str) -> impl Iterator<Item = String> {
-    let stemmer = frostem::Stemmer::new(frostem::Algorithm::English);
-    let telling =
-        words(text).map(|word| fold(&text[word])).filter(|word| !STOP_WORDS.contains(&**word));
-    telling.map(move |word| stemmer.stem(&word).into_owned())
+    words(text).filter_map(|word| stem(&fold(&text[word])))
+}
+
+/// The stem of a folded word, without accents; `None` for a stop word. Its script chooses the language, and Latin
+/// letters count as English.
+pub(crate) fn stem(word: &str) -> Option<String> {
+    if STOP_WORDS.contains(word) {
+        return None;
+    }
+    let language = match word.chars().next().map_or(0, u32::from) {
+        0x370..=0x3FF | 0x1F00..=0x1FFF => Algorithm::Greek,
+        0x400..=0x52F => Algorithm::Russian,
+        0x600..=0x6FF => Algorithm::Arabic,
+        0xB80..=0xBFF => Algorithm::Tamil,
+        _ => Algorithm::English,
+    };
+    let bare = unaccented(word);
+    let stem = Stemmer::new(language).stem(&bare).into_owned();
+    // The Greek stemmer takes some short words for an ending.
+    Some(if stem.is_empty() { bare.into_owned() } else { stem })
+}
+
+/// A folded word of Latin or Greek letters without its accents. In other scripts a mark makes another letter.
+pub(crate) fn unaccented(word: &str) -> Cow<'_, str> {
+    let has_accents = |first| matches!(u32::from(first), ..0x400 | 0x1E00..=0x1FFF);
+    if word.is_ascii() || !word.starts_with(has_accents) {
+        return word.into();
+    }
+    let mut bare = String::with_capacity(word.len());
+    for letter in word.nfd() {
+        match letter {
+            '\u{300}'..='\u{36F}' => {}
+            'æ' => bare.push_str("ae"),
+            'œ' => bare.push_str("oe"),
+            'ø' => bare.push('o'),
+            'ł' => bare.push('l'),
+            'đ' | 'ð' => bare.push('d'),
+            _ => bare.push(letter),
+        }
+    }
+    bare.into()
 }
 
 #[cfg(test)]

@@ -132,6 +132,7 @@ impl Rights for Document {
             .then(|| "restricted".to_owned())
             .into_iter()
             .chain(grants)
+            .chain((!self.releases.is_empty()).then(|| format!("released:{}", self.releases.len())))
             .collect()
     }
 
@@ -144,7 +145,11 @@ impl Rights for Policy {
     const KIND: &'static str = "collection";
 
     fn rights(&self, _: &dyn Fn(&UserId) -> bool) -> Vec<String> {
-        let switches = [("audit_reads", self.audit_reads), ("legal_hold", self.legal_hold)];
+        let switches = [
+            ("audit_reads", self.audit_reads),
+            ("legal_hold", self.legal_hold),
+            ("trusted", self.trusted),
+        ];
         let set = switches.into_iter().filter(|&(_, is_on)| is_on).map(|(name, _)| name.to_owned());
         set.chain(self.retention_days.map(|days| format!("retention_days:{days}"))).collect()
     }

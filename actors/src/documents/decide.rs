@@ -9,8 +9,8 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
 use protocol::documents::{
-    Access, Action, Change, Denial, Document, ExternalId, NewDocument, OnRefusal, PendingScan,
-    Place, Redline, WHOLE_TEXT_EVERY,
+    Access, Action, Change, Denial, Document, NewDocument, OnRefusal, PendingScan, Place,
+    RELEASES_MAX, Redline, WHOLE_TEXT_EVERY,
 };
 use protocol::id::DocumentId;
 use protocol::people::Member;
@@ -22,6 +22,7 @@ use tokio::task::JoinError;
 
 use crate::owner_request::OwnerError;
 
+mod names;
 mod reading;
 mod versions;
 
@@ -180,7 +181,10 @@ pub(super) fn bytes_needed(
     change: &Change,
 ) -> Result<Option<u64>, Failure> {
     let changed: Vec<(DocumentId, Option<u64>)> = match change {
-        Change::Delete { .. } | Change::Share { .. } | Change::ByUser(..) => return Ok(None),
+        Change::Delete { .. }
+        | Change::Share { .. }
+        | Change::Release { .. }
+        | Change::ByUser(..) => return Ok(None),
         Change::Create(all) | Change::Batch(all) => {
             return Ok(Some(change.bytes() + all.len() as u64 * VERSION_BYTES));
         }
@@ -238,17 +242,7 @@ impl Decider<'_> {
             }
             Change::Update { id, if_version, update } => {
                 if let Some(document) = self.require(id, if_version, Action::Edit, &mut decision)? {
-                    let renamed = update
-                        .external_id
-                        .as_ref()
-                        .filter(|&id| document.external_id.as_ref() != Some(id));
-                    // An import writes to the document with the name of a file, and prunes the others.
-                    if renamed.is_some() {
-                        self.check(Some(&document), Action::Delete).map_err(Failure::Denied)?;
-                    }
-                    let taken =
-                        renamed.map(|id| ExternalId::record(document.collection.as_ref(), id));
-                    decision.checks.extend(taken.map(|record| (record, Check::Absent)));
+                    self.check_new_name(&document, &update, &mut decision)?;
                     let Written { document, writes, .. } = self.update(document, update).await?;
                     decision.changed.documents.push(document);
                     decision.writes = writes;
@@ -282,6 +276,23 @@ impl Decider<'_> {
                 if let Some(document) = self.require(id, None, Action::Share, &mut decision)? {
                     let access = Access { is_restricted, grants, changes: document.access.changes };
                     share(document, access, if_version, &mut decision)?;
+                }
+            }
+            Change::Release { id, if_version, added, removed } => {
+                if let Some(mut document) =
+                    self.require(id, Some(if_version), Action::Share, &mut decision)?
+                {
+                    document.releases = &(&document.releases - &removed) | &added;
+                    let got = document.releases.len() as u64;
+                    let limit = RELEASES_MAX as u64;
+                    if got > limit {
+                        return Err(Failure::TooLarge {
+                            what: "released sentences of a document",
+                            limit,
+                            got,
+                        });
+                    }
+                    decision.writes.push(Write::put(&document)?);
                 }
             }
             // A change has one user.

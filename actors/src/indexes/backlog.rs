@@ -204,8 +204,10 @@ fn text_sizes(group: &Group, tenant: TenantId, change: &Change) -> BTreeMap<Docu
             let bytes = update.text.as_ref().map(String::len).or_else(|| stored(*id));
             sizes.extend(bytes.map(|bytes| (*id, bytes)));
         }
-        Change::Redline { is_dry_run: true, .. } | Change::Delete { .. } | Change::Share { .. } => {
-        }
+        Change::Redline { is_dry_run: true, .. }
+        | Change::Delete { .. }
+        | Change::Share { .. }
+        | Change::Release { .. } => {}
         Change::ByUser(_, change) => return text_sizes(group, tenant, change),
         Change::Redline { documents, .. } => {
             for redline in documents {

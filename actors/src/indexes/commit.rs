@@ -1,4 +1,4 @@
-//! Moves recent texts and tags from memory to the files of the index.
+//! Moves recent texts and fields from memory to the files of the index.
 //!
 //! Invariants: the lock of the writer is never held while a lock of a tenant is awaited. The commits of a tenant follow
 //! each other, so an older one never overwrites a newer one.
@@ -24,7 +24,7 @@ const BYTES_MAX: usize = 32 << 20;
 /// The part of one tenant in a commit.
 struct Part {
     corpus: Arc<Corpus>,
-    /// Those of the texts and those of the tags, each with its name in the store.
+    /// Those of the texts and those of the fields, each with its name in the store.
     changes: [(String, Changes); 2],
     bytes: usize,
     _turn: OwnedMutexGuard<()>,
@@ -104,7 +104,7 @@ impl Indexes {
 
 impl Part {
     fn of(corpus: &Arc<Corpus>, state: &State, turn: OwnedMutexGuard<()>) -> Self {
-        let changes = [&state.text, &state.tags]
+        let changes = [&state.text, &state.fields]
             .map(|index| (index.name().to_owned(), index.uncommitted().clone()));
         let bytes = corpus.uncommitted_bytes.load(Ordering::Relaxed);
         Self { corpus: Arc::clone(corpus), changes, bytes, _turn: turn }
@@ -112,10 +112,10 @@ impl Part {
 
     /// Frees the memory of the changes, which the files have now.
     async fn forget(self) {
-        let [(_, texts), (_, tags)] = &self.changes;
+        let [(_, texts), (_, fields)] = &self.changes;
         let mut state = self.corpus.state.write().await;
         state.text.committed(texts);
-        state.tags.committed(tags);
+        state.fields.committed(fields);
         self.corpus.uncommitted_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }

@@ -1,7 +1,7 @@
 //! The documents of one tenant as its indexes know them. Invariants: a vector index has only current texts. The
-//! metadata of a document takes at most [`TAGS_IN_MEMORY_MAX`] tags of memory.
+//! metadata of a document is in the files of the index, and takes no memory.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
@@ -14,17 +14,16 @@ use protocol::people::UserId;
 use protocol::records::{Collection, RecordId, RecordKey};
 use protocol::{Digest, TenantId};
 use raft::Group;
+use rustc_hash::FxHashMap;
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::VectorIndex;
-use search::{IsLate, Key};
+use search::{Key, Keys};
 use tokio::sync::{Mutex, RwLock};
 
 use super::IndexError;
 
-/// A document with more tags has them in the files of the index. 16 KiB of metadata may have thousands.
-pub(super) const TAGS_IN_MEMORY_MAX: usize = 32;
-/// Follows the tenant in the name of these tags in the store.
-pub(super) const TAGS_SUFFIX: &str = "-tags";
+/// Follows the tenant in the name of its fields in the store.
+pub(super) const FIELDS_SUFFIX: &str = "-fields";
 
 /// The search indexes of one tenant, and how far they have followed its records.
 #[derive(Debug)]
@@ -57,8 +56,12 @@ pub(super) struct Corpus {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) text: TextIndex,
-    /// The sets of tags that are too large for an entry.
-    pub(super) tags: TextIndex,
+    /// The metadata of each document that has some, as a set of terms.
+    pub(super) fields: TextIndex,
+    /// The key of the text for that of each set.
+    pub(super) text_of_fields: FxHashMap<Key, Key>,
+    /// Only those that have a document.
+    pub(super) collections: BTreeMap<Arc<RecordKey>, Members>,
     /// Documents that are left out, because no replica has their text or metadata.
     pub(super) lost: BTreeSet<DocumentId>,
     pub(super) keys: HashMap<DocumentId, Key>,
@@ -80,23 +83,21 @@ pub(super) struct Entry {
     pub(super) version: u64,
     pub(super) text: Blob,
     pub(super) blocks: Option<Blob>,
-    tags: Tags,
+    pub(super) collection: Option<Arc<RecordKey>>,
+    fields: Option<Key>,
 }
 
-/// The tags of a document.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Tags {
-    /// They are sorted.
-    InMemory(Box<[Tag]>),
-    /// The key of their set in [`State::tags`].
-    Indexed(Key),
+/// The texts of a collection.
+#[derive(Debug, Default)]
+pub(super) struct Members {
+    pub(super) keys: Keys,
+    pub(super) bytes: u64,
 }
 
 /// A document with the parts that its indexes lack.
 pub(super) struct Prepared {
     pub(super) document: Document,
-    pub(super) tags: Tags,
-    pub(super) new_tags: Option<Analysed>,
+    pub(super) new_fields: Option<Analysed>,
     pub(super) new_text: Option<Analysed>,
 }
 
@@ -164,7 +165,9 @@ impl Corpus {
     pub(super) fn open(store: Arc<Store>, tenant: TenantId) -> Result<Self, IndexError> {
         let state = State {
             text: TextIndex::open(Arc::clone(&store), tenant.to_string())?,
-            tags: TextIndex::open(store, format!("{tenant}{TAGS_SUFFIX}"))?,
+            fields: TextIndex::open(store, format!("{tenant}{FIELDS_SUFFIX}"))?,
+            text_of_fields: FxHashMap::default(),
+            collections: BTreeMap::new(),
             lost: BTreeSet::new(),
             keys: HashMap::new(),
             entries: HashMap::new(),
@@ -199,16 +202,13 @@ impl Corpus {
         Ok(group.view().records.get(self.tenant, id).map(|record| record.value()).transpose()?)
     }
 
-    /// Whether a document is restricted, or in a collection whose reads are recorded.
-    pub(super) fn is_audited(
-        &self,
-        group: &Group,
-        document: &Document,
-    ) -> Result<bool, IndexError> {
+    /// The rules of a document's collection. The reads of a restricted document are always recorded.
+    pub(super) fn policy(&self, group: &Group, document: &Document) -> Result<Policy, IndexError> {
         let policy =
             document.collection.clone().map(|it| self.record::<Policy>(group, &Policy::record(it)));
-        Ok(document.access.is_restricted
-            || policy.transpose()?.flatten().is_some_and(|it| it.audit_reads))
+        let mut policy = policy.transpose()?.flatten().unwrap_or_default();
+        policy.audit_reads |= document.access.is_restricted;
+        Ok(policy)
     }
 
     /// Changes the state on a thread that may compute for long.
@@ -223,7 +223,7 @@ impl Corpus {
 
 impl State {
     /// Adds or replaces a document.
-    pub(super) fn put(&mut self, Prepared { document, tags, new_tags, new_text }: Prepared) {
+    pub(super) fn put(&mut self, Prepared { document, new_fields, new_text }: Prepared) {
         let id = document.id;
         let key = key_of(&document);
         if self.keys.get(&id) != Some(&key) {
@@ -237,12 +237,14 @@ impl State {
         if let Some(text) = new_text {
             self.text.insert(key, text);
         }
-        if let Some(old) = self.entries.remove(&key).filter(|old| old.tags != tags) {
-            self.remove_tags(&old);
+        let fields = fields_key_of(&document);
+        if let Some(old) = self.entries.remove(&key) {
+            self.unlink(key, &old, fields);
         }
-        if let Some(set) = new_tags {
-            self.tags.insert(tags_key_of(&document), set);
+        if let Some((fields, set)) = fields.zip(new_fields) {
+            self.fields.insert(fields, set);
         }
+        self.text_of_fields.extend(fields.map(|fields| (fields, key)));
         match readers(&document) {
             Some(readers) => self.restricted.insert(key, readers),
             None => self.restricted.remove(&key),
@@ -252,7 +254,10 @@ impl State {
             version: document.version,
             text: document.text.blob,
             blocks: document.blocks(),
-            tags,
+            collection: document
+                .collection
+                .map(|name| self.join(name, key, document.text.blob.bytes)),
+            fields,
         };
         self.entries.insert(key, entry);
     }
@@ -275,7 +280,7 @@ impl State {
         self.lost.remove(&id);
         let Some(key) = self.keys.remove(&id) else { return };
         if let Some(entry) = self.entries.remove(&key) {
-            self.remove_tags(&entry);
+            self.unlink(key, &entry, None);
         }
         self.restricted.remove(&key);
         self.text.remove(key);
@@ -306,24 +311,39 @@ impl State {
         }
     }
 
-    fn remove_tags(&mut self, entry: &Entry) {
-        if let Tags::Indexed(key) = entry.tags {
-            self.tags.remove(key);
+    /// Adds a text to a collection, and returns the name that its entries share.
+    fn join(&mut self, name: RecordKey, key: Key, bytes: u64) -> Arc<RecordKey> {
+        let entry = self.collections.entry(Arc::new(name));
+        let shared = Arc::clone(entry.key());
+        let members = entry.or_default();
+        members.keys.insert(key);
+        members.bytes += bytes;
+        shared
+    }
+
+    /// Takes an entry out of its collection, and removes its fields unless they are `kept`.
+    fn unlink(&mut self, key: Key, entry: &Entry, kept: Option<Key>) {
+        if let Some(fields) = entry.fields.filter(|&own| Some(own) != kept) {
+            self.fields.remove(fields);
+            self.text_of_fields.remove(&fields);
+        }
+        let Some(name) = &entry.collection else { return };
+        let Some(members) = self.collections.get_mut(name) else { return };
+        members.keys.remove(&key);
+        members.bytes -= entry.text.bytes;
+        if members.keys.is_empty() {
+            self.collections.remove(name);
         }
     }
 
-    /// Removes the texts and tags that the files have from before a start, and that no document has now.
+    /// Removes the texts and fields that the files have from before a start, and that no document has now.
     pub(super) fn remove_outdated(&mut self) {
         let texts: Vec<_> =
             self.text.keys().filter(|key| !self.entries.contains_key(key)).collect();
         texts.into_iter().for_each(|key| self.text.remove(key));
-        let mut sets: HashSet<_> = self.tags.keys().collect();
-        for entry in self.entries.values() {
-            if let Tags::Indexed(key) = entry.tags {
-                sets.remove(&key);
-            }
-        }
-        sets.into_iter().for_each(|key| self.tags.remove(key));
+        let sets: Vec<_> =
+            self.fields.keys().filter(|key| !self.text_of_fields.contains_key(key)).collect();
+        sets.into_iter().for_each(|key| self.fields.remove(key));
     }
 
     pub(super) fn set_generations(&mut self, generations: Option<Generations>) {
@@ -341,30 +361,6 @@ impl State {
 
     pub(super) fn active(&self) -> Option<SpaceId> {
         self.generations.as_ref().map(|all| (all.active.number, all.active.encoder))
-    }
-
-    /// Decides for a key whether its document has all tags. One decision takes a time that is independent of their
-    /// number.
-    pub(super) fn filter(
-        &self,
-        mut wanted: Vec<Tag>,
-        is_late: IsLate<'_>,
-    ) -> Result<impl Fn(Key) -> bool + use<'_>, IndexError> {
-        // Nodes of earlier releases send a tag as often as the filter has it.
-        wanted.sort_unstable();
-        wanted.dedup();
-        let terms: Vec<_> = wanted.iter().map(Tag::term).collect();
-        let sets = if terms.is_empty() || self.tags.keys().next().is_none() {
-            HashSet::new()
-        } else {
-            self.tags.with_all(&terms, is_late)?.ok_or(IndexError::Deadline)?
-        };
-        Ok(move |key: Key| {
-            self.entries.get(&key).is_some_and(|entry| match &entry.tags {
-                Tags::InMemory(own) => wanted.iter().all(|tag| own.binary_search(tag).is_ok()),
-                Tags::Indexed(set) => wanted.is_empty() || sets.contains(set),
-            })
-        })
     }
 
     /// The texts that do not exist for a user who is no admin. Without such a user, there are none.
@@ -392,17 +388,25 @@ pub(super) fn readers(document: &Document) -> Option<Box<[Tag]>> {
     document.access.is_restricted.then(|| users.collect())
 }
 
-/// The key changes with the passages and with the title, because the index has both.
-pub(super) fn key_of(document: &Document) -> Key {
+/// The title of a document, and the name of its file if the title lacks that. Both find each of its passages.
+pub(super) fn names_of(document: &Document) -> String {
     let title = document.title.as_deref().unwrap_or_default();
-    let name = [&document.id.0.to_be_bytes(), title.as_bytes()].concat();
+    let path = document.external_id.as_deref().filter(|id| id.contains('.'));
+    let path = path.or_else(|| document.files.last()?.file.name.as_deref());
+    let file = path.and_then(|path| path.rsplit('/').next()?.split('#').next());
+    match file.filter(|file| !title.contains(file)) {
+        Some(file) => format!("{title} {file}"),
+        None => title.to_owned(),
+    }
+}
+
+/// The key changes with the passages and with the names, because the index has both.
+pub(super) fn key_of(document: &Document) -> Key {
+    let name = [&document.id.0.to_be_bytes(), names_of(document).as_bytes()].concat();
     Digest::keyed_blake3(&passages_digest(document.text.blob, document.blocks()).0, name).prefix()
 }
 
-/// The key of the set of tags changes with the metadata and with the collection.
-pub(super) fn tags_key_of(document: &Document) -> Key {
-    let collection = document.collection.as_ref().map_or("", |name| name.as_str());
-    let name = [&document.id.0.to_be_bytes(), collection.as_bytes()].concat();
-    let metadata = document.metadata.map_or([0; 32], |blob| blob.digest.0);
-    Digest::keyed_blake3(&metadata, name).prefix()
+/// The key of the fields changes with the metadata.
+pub(super) fn fields_key_of(document: &Document) -> Option<Key> {
+    Some(Digest::keyed_blake3(&document.metadata?.digest.0, document.id.0.to_be_bytes()).prefix())
 }

@@ -11,7 +11,6 @@ use search::vectors::quantise;
 
 use super::IndexError;
 use crate::cache::{CacheScope, ModelCacheKeys, ModelOutput, ResultCache, ScoredText};
-use crate::detectors::Detector;
 use crate::models::{Models, NotReady};
 use crate::router::Router;
 use crate::slots::Slots;
@@ -53,35 +52,19 @@ impl Encoders {
         work: Work,
         texts: &[String],
     ) -> Result<Vec<Vec<i8>>, IndexError> {
-        let tenant = grant.tenant();
-        let scanned = match work {
+        match work {
             Work::Vectors(encoder) => {
                 let vectors = self
                     .embed(grant, encoder, &Vec::from_iter(texts.iter().map(String::as_str)))
                     .await?;
-                return Ok(vectors.iter().map(|vector| quantise(vector)).collect());
+                Ok(vectors.iter().map(|vector| quantise(vector)).collect())
             }
-            Work::Ocr { .. } => return Err(IndexError::Derived("OCR needs no model".to_owned())),
-            Work::Titles => self.slots.scan(tenant, Source::Auto, texts.to_vec().into()).await?,
-            Work::Verdicts(None) => {
-                self.slots.scan(tenant, Source::Document, texts.to_vec().into()).await?
+            Work::Ocr { .. } => Err(IndexError::Derived("OCR needs no model".to_owned())),
+            Work::Titles => self.judge(grant.tenant(), None, Source::Auto, texts).await,
+            Work::Verdicts(detector) => {
+                self.judge(grant.tenant(), detector, Source::Document, texts).await
             }
-            Work::Verdicts(Some(version)) => {
-                let model = self.models.ready(version).await?;
-                let pepper = self.router.pepper().ok_or(NotReady::Gone)?;
-                let detector = Detector::new(
-                    model,
-                    (&self.slots, &self.cache),
-                    &pepper,
-                    CacheScope::Own(tenant),
-                );
-                detector.scan(tenant, Source::Document, texts.to_vec().into()).await?
-            }
-        };
-        Ok(scanned
-            .into_iter()
-            .map(|it| vec![it.map_or(true, |it| it.is_attack()).into()])
-            .collect())
+        }
     }
 }
 

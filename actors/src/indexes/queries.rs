@@ -5,34 +5,28 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use api::collections::CollectionSize;
 use api::search::IndexStatus;
-use base::grant::Grant;
 use base::shares::{Busy, CpuTime, Permit};
 use blobs::BlobError;
 use futures::future::BoxFuture;
 use protocol::documents::Document;
-use protocol::documents::search::{
-    DEFAULT_ENCODER, Match, Mode, PassageMatch, Passages, Request, Tag,
-};
+use protocol::documents::search::{Listed, Lookup, Match, PassageQuery, Passages, Request, Scope};
 use protocol::peer::OwnerResponse;
-use protocol::people::UserId;
 use protocol::records::Collection as _;
 use protocol::{GroupId, Refusal, TenantId};
 use raft::Group;
+use search::IsLate;
 use search::query::{BadQuery, Query, Syntax};
-use search::ranking::{self, Ranked, Ranking};
-use search::vectors::Filter;
-use search::{IsLate, Key};
 use tokio::sync::OwnedRwLockReadGuard;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tracing::{debug, warn};
 
-use super::corpus::{Corpus, SpaceId, State};
-use super::{IndexError, Indexes};
-use crate::models::NotReady;
+use super::corpus::{Corpus, State};
+use super::selection::Selection;
+use super::{IndexError, Indexes, lists};
 use crate::owner_request::{OwnerError, OwnerResult};
 use crate::router::LocalIndexes;
-use crate::slots::SlotError;
 
 /// Longest wait for the text index. The node of the client waits 8 s for the answer.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
@@ -40,8 +34,6 @@ const TEXTS_TIMEOUT: Duration = Duration::from_secs(6);
 const FOLLOWER_TEXTS_TIMEOUT: Duration = Duration::from_millis(250);
 /// Longest wait for a place among the searches that compute.
 const SEARCH_WAIT: Duration = Duration::from_secs(2);
-/// Longest wait for stored vectors that are not loaded yet.
-const VECTORS_WAIT: Duration = Duration::from_secs(1);
 
 /// The answer to a search. It travels between nodes as JSON.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -54,13 +46,8 @@ pub enum SearchResponse {
     NoEncoder,
     /// Ranges of jobs or audit records without a match.
     Skip(Vec<RangeInclusive<u128>>),
-}
-
-/// The documents in which a search looks.
-struct Selection {
-    tags: Vec<Tag>,
-    /// The caller, if documents may be hidden from it.
-    user: Option<UserId>,
+    Listed(Listed),
+    Collections(Vec<CollectionSize>),
 }
 
 impl LocalIndexes for Indexes {
@@ -114,28 +101,37 @@ impl Indexes {
         request: Request,
     ) -> Result<SearchResponse, IndexError> {
         let (user, request) = request.without_user();
+        let look_up = |scope, tags, lookup| {
+            Box::pin(self.look_up(
+                group,
+                tenant,
+                Selection { scope, tags, user: user.clone() },
+                lookup,
+            ))
+        };
         match request {
+            Request::Scoped(scope, lookup) => look_up(scope, Vec::new(), lookup).await,
             Request::Documents { query, tags, ranks } => {
-                self.documents(group, tenant, Query::parse(&query), Selection { tags, user }, ranks)
+                look_up(Scope::default(), tags, Lookup::Words { query, is_boolean: false, ranks })
                     .await
             }
             Request::BooleanDocuments { query, tags, ranks } => {
-                let query = Query::parse_in(Syntax::Boolean, &query);
-                self.documents(group, tenant, query, Selection { tags, user }, ranks).await
+                look_up(Scope::default(), tags, Lookup::Words { query, is_boolean: true, ranks })
+                    .await
             }
             Request::Passages { question, tags, mode, limit } => {
-                let corpus = self.current(group, tenant).await?;
-                self.passages(group, &corpus, &question, Selection { tags, user }, mode, limit)
-                    .await
+                let query = PassageQuery {
+                    corrects_typos: false,
+                    ..PassageQuery::new(question, mode, limit)
+                };
+                look_up(Scope::default(), tags, Lookup::Passages(query)).await
             }
             Request::Status => {
                 let corpus = self.current(group, tenant).await?;
                 Ok(SearchResponse::Status(self.status(group, &corpus, user.as_ref()).await?))
             }
             Request::StoreVerdicts => {
-                let corpus = self.current(group, tenant).await?;
-                corpus.wants_verdicts.store(true, Ordering::Relaxed);
-                corpus.may_lack_vectors.store(true, Ordering::Relaxed);
+                self.current(group, tenant).await?.want_verdicts();
                 Ok(SearchResponse::Status(Vec::new()))
             }
             Request::History(search) => self.search_history(group, tenant, search).await,
@@ -144,26 +140,57 @@ impl Indexes {
         }
     }
 
-    async fn documents(
+    async fn look_up(
         self: &Arc<Self>,
         group: &Group,
         tenant: TenantId,
+        selection: Selection,
+        lookup: Lookup,
+    ) -> Result<SearchResponse, IndexError> {
+        let corpus = &self.current(group, tenant).await?;
+        match lookup {
+            Lookup::Passages(query) => self.passages(group, corpus, selection, query).await,
+            Lookup::Words { query, is_boolean, ranks } => {
+                let syntax = if is_boolean { Syntax::Boolean } else { Syntax::Plain };
+                self.documents(group, corpus, Query::parse_in(syntax, &query), selection, ranks)
+                    .await
+            }
+            Lookup::List(part) => {
+                self.list(group, corpus, selection, part).await.map(SearchResponse::Listed)
+            }
+            Lookup::Collections(part) => {
+                let state = corpus.state.read().await;
+                Ok(SearchResponse::Collections(lists::collections(
+                    &state,
+                    selection.user.as_ref(),
+                    &part,
+                )))
+            }
+            Lookup::Marked(part) => {
+                self.marked(group, corpus, selection, part).await.map(SearchResponse::Passages)
+            }
+        }
+    }
+
+    async fn documents(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
         query: Result<Query, BadQuery>,
         selection: Selection,
         ranks: Range<usize>,
     ) -> Result<SearchResponse, IndexError> {
         // The node of the client has checked the query.
         let Ok(query) = query else { return Ok(SearchResponse::Documents(Vec::new())) };
-        let corpus = self.current(group, tenant).await?;
         let state = Arc::clone(&corpus.state).read_owned().await;
-        let found = self.compute(tenant, state, move |state, is_late| {
+        let found = self.compute(corpus.tenant, state, move |state, is_late| {
             documents(state, &query, selection, ranks, is_late)
         });
         let mut found = found.await?;
         if let SearchResponse::Documents(matches) = &mut found {
             for of in matches {
                 if let Some(document) = corpus.record(group, &Document::record(of.id))? {
-                    of.is_audited = corpus.is_audited(group, &document)?;
+                    of.is_audited = corpus.policy(group, &document)?.audit_reads;
                 }
             }
         }
@@ -197,110 +224,7 @@ impl Indexes {
         (read == Some(position)).then_some(corpus)
     }
 
-    async fn passages(
-        &self,
-        group: &Group,
-        corpus: &Corpus,
-        question: &str,
-        Selection { tags, user }: Selection,
-        mode: Mode,
-        limit: usize,
-    ) -> Result<SearchResponse, IndexError> {
-        let (state, vector) = loop {
-            let vector = if mode == Mode::Text {
-                None
-            } else {
-                match self.embed_question(group, corpus, question).await {
-                    // The endpoint of the encoder is down, and the words still find something.
-                    Err(IndexError::Slot(SlotError::NoModel(_))) if mode == Mode::Hybrid => None,
-                    vector => vector?,
-                }
-            };
-            let state = Arc::clone(&corpus.state).read_owned().await;
-            // Another generation may have become active meanwhile.
-            if vector.as_ref().is_none_or(|(space, _)| state.spaces.contains_key(space)) {
-                break (state, vector);
-            }
-        };
-        let has_encoder =
-            || self.router.map().is_some_and(|map| map.models.encoder(DEFAULT_ENCODER).is_some());
-        if mode == Mode::Vector && vector.is_none() && !has_encoder() {
-            return Ok(SearchResponse::NoEncoder);
-        }
-        let encoder = vector.as_ref().map(|&((_, encoder), _)| encoder);
-        let stems = if mode == Mode::Vector { Vec::new() } else { search::answer::terms(question) };
-        let reader = user.clone();
-        let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
-            let hidden = state.hidden_from(reader.as_ref());
-            let by_vector =
-                vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
-            let is_filtered = !tags.is_empty() || !hidden.is_empty();
-            let has_tags = state.filter(tags, is_late)?;
-            let allows = |key: Key| !hidden.contains(&key) && has_tags(key);
-            let filter: Filter<'_> = if is_filtered { Some(&allows) } else { None };
-            let texts = state.text.without(&hidden);
-            let ranked = ranking::rank(&texts, &stems, by_vector, filter, limit, is_late)?;
-            let Ranking { hits, weights } = ranked.ok_or(IndexError::Deadline)?;
-            let ranked = hits
-                .into_iter()
-                .filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
-            Ok((ranked.collect::<Vec<_>>(), stems.into_iter().zip(weights).collect()))
-        });
-        let ((ranked, weights), mut passages) = (ranked.await?, Vec::new());
-        let detector = self.detector();
-        for (mut of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
-            // The record may be newer than the index.
-            if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
-                && !user.as_ref().is_some_and(|user| document.access.excludes(user))
-            {
-                of.is_audited = corpus.is_audited(group, &document)?;
-                let place = (passage.key, passage.start..passage.end);
-                let is_attack = self
-                    .stored_verdict((group, corpus), detector, (&document, of.text), place)
-                    .await?;
-                let Document { title, metadata, .. } = document;
-                let bytes = passage.start as usize..passage.end as usize;
-                passages.push(PassageMatch {
-                    of,
-                    title,
-                    metadata,
-                    bytes,
-                    text_score,
-                    vector_score,
-                    is_attack,
-                });
-            }
-        }
-        let lacks_verdict = passages.iter().any(|passage| passage.is_attack.is_none());
-        self.ask_for_verdicts(group, corpus, lacks_verdict);
-        Ok(SearchResponse::Passages(Passages { passages, weights, encoder }))
-    }
-
-    /// The vector of a question in the active generation, if there is one and its encoder still exists.
-    async fn embed_question(
-        &self,
-        group: &Group,
-        corpus: &Corpus,
-        question: &str,
-    ) -> Result<Option<(SpaceId, Arc<[f32]>)>, IndexError> {
-        let began = Instant::now();
-        while self.load_vectors(group, corpus).await? {
-            if began.elapsed() < VECTORS_WAIT {
-                continue;
-            }
-            if !group.is_owner() {
-                return Err(IndexError::Behind);
-            }
-            break;
-        }
-        let Some(space) = corpus.state.read().await.active() else { return Ok(None) };
-        match self.encoders.embed(Grant::of_search(corpus.tenant), space.1, &[question]).await {
-            Err(IndexError::Model(NotReady::Gone)) => Ok(None),
-            vectors => Ok(vectors?.pop().map(|vector| (space, vector))),
-        }
-    }
-
-    async fn compute<T: Send + 'static>(
+    pub(super) async fn compute<T: Send + 'static>(
         &self,
         tenant: TenantId,
         state: OwnedRwLockReadGuard<State>,
@@ -336,6 +260,7 @@ fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
         | IndexError::Behind => OwnerError::Overloaded { group },
         IndexError::Blob(_)
         | IndexError::Files(_)
+        | IndexError::Filter(_)
         | IndexError::Record(_)
         | IndexError::Panicked(_) => OwnerError::Internal { group },
     };
@@ -346,15 +271,14 @@ fn failure(error: IndexError, group: GroupId, tenant: TenantId) -> OwnerError {
 fn documents(
     state: &State,
     query: &Query,
-    Selection { tags, user }: Selection,
+    selection: Selection,
     ranks: Range<usize>,
     is_late: IsLate<'_>,
 ) -> Result<SearchResponse, IndexError> {
-    let hidden = state.hidden_from(user.as_ref());
+    let selected = selection.resolve(state, is_late)?;
     let mut found =
-        state.text.without(&hidden).find(query, is_late)?.ok_or(IndexError::Deadline)?;
-    let allows = state.filter(tags, is_late)?;
-    found.retain(|&(key, _)| allows(key));
+        state.text.without(&selected.hidden).find(query, is_late)?.ok_or(IndexError::Deadline)?;
+    found.retain(|&(key, _)| selected.has(key) && state.entries.contains_key(&key));
     // Of documents with equal scores, the oldest comes first.
     let found = found.into_iter().map(|(key, score)| ((state.entries[&key].id, key), score));
     let best = search::best(found.collect(), ranks.end).into_iter().skip(ranks.start);

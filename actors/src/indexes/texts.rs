@@ -18,9 +18,7 @@ use search::text::Analysed;
 use structure::Structure;
 use tracing::warn;
 
-use super::corpus::{
-    Corpus, Prepared, State, TAGS_IN_MEMORY_MAX, Tags, key_of, readers, tags_key_of,
-};
+use super::corpus::{Corpus, Prepared, State, fields_key_of, key_of, names_of, readers};
 use super::{IndexError, Indexes};
 
 /// Records that are read while the replica cannot apply entries.
@@ -31,14 +29,12 @@ const BATCH_DOCUMENTS: usize = 64;
 const BATCH_BYTES: u64 = 1 << 20;
 /// Lost documents that are read again after a sweep. A node that returns may have their content.
 const RETRIES_MAX: usize = 64;
-/// The size of a tag as a term.
-const TAG_BYTES: usize = 17;
 
 /// A document whose version or readers the index does not know.
 struct Changed {
     document: Document,
     has_text: bool,
-    has_tags: bool,
+    has_fields: bool,
 }
 
 /// Its text and metadata, unless the index has them.
@@ -46,13 +42,7 @@ struct Content {
     document: Document,
     text: Option<String>,
     blocks: Option<bytes::Bytes>,
-    metadata: Metadata,
-}
-
-enum Metadata {
-    Indexed,
-    Absent,
-    Json(bytes::Bytes),
+    metadata: Option<bytes::Bytes>,
 }
 
 impl Indexes {
@@ -206,10 +196,11 @@ impl Changed {
         {
             return None;
         }
-        // An entry under another key is removed together with its tags.
-        let keeps_tags = entry.is_some() || !state.keys.contains_key(&document.id);
-        let has_tags = keeps_tags && state.tags.contains(tags_key_of(&document));
-        Some(Self { has_text: state.text.contains(key), has_tags, document })
+        // An entry under another key is removed together with its fields.
+        let keeps_fields = entry.is_some() || !state.keys.contains_key(&document.id);
+        let has_fields =
+            keeps_fields && fields_key_of(&document).is_some_and(|key| state.fields.contains(key));
+        Some(Self { has_text: state.text.contains(key), has_fields, document })
     }
 
     fn bytes(&self) -> u64 {
@@ -219,12 +210,11 @@ impl Changed {
 
     /// `None` if no replica has the text or the metadata.
     async fn read(self, blobs: &TenantBlobs) -> Result<Option<Content>, BlobError> {
-        let Self { document, has_text, has_tags } = self;
+        let Self { document, has_text, has_fields } = self;
         let content = async move {
-            let metadata = match document.metadata {
-                _ if has_tags => Metadata::Indexed,
-                Some(blob) => Metadata::Json(blobs.get(blob).await?),
-                None => Metadata::Absent,
+            let metadata = match document.metadata.filter(|_| !has_fields) {
+                Some(blob) => Some(blobs.get(blob).await?),
+                None => None,
             };
             let text = if has_text { None } else { Some(blobs.text(document.text.blob).await?) };
             let blocks =
@@ -239,30 +229,18 @@ impl Content {
     /// Also returns the bytes that the document adds to the memory until the next commit.
     fn analyse(self) -> Result<(Prepared, usize), serde_json::Error> {
         let Self { document, text, blocks, metadata } = self;
-        let collection = document.collection.as_ref();
-        let all = match metadata {
-            Metadata::Indexed => None,
-            Metadata::Absent => Some(Tag::all(collection, None)),
-            Metadata::Json(json) => {
-                Some(Tag::all(collection, Some(&serde_json::from_slice(&json)?)))
-            }
-        };
         let mut bytes = text.as_ref().map_or(0, String::len);
-        let mut new_tags = None;
-        let tags = match all {
-            Some(few) if few.len() <= TAGS_IN_MEMORY_MAX => Tags::InMemory(few.into()),
-            Some(many) => {
-                bytes += many.len() * TAG_BYTES;
-                new_tags = Some(Analysed::of_terms(many.iter().map(Tag::term)));
-                Tags::Indexed(tags_key_of(&document))
-            }
-            None => Tags::Indexed(tags_key_of(&document)),
-        };
-        let title = document.title.as_deref().unwrap_or_default();
+        let metadata = metadata.map(|json| serde_json::from_slice(&json)).transpose()?;
+        let new_fields = metadata.map(|metadata| {
+            let mut terms = search::fields::terms(&metadata);
+            terms.extend(Tag::all(None, Some(&metadata)).iter().map(Tag::term));
+            bytes += terms.iter().map(String::len).sum::<usize>();
+            Analysed::of_terms(&terms)
+        });
         let new_text = text.map(|text| {
             let structure = blocks.and_then(|stored| Structure::decode(&stored, &text));
-            Analysed::along(title, &text, structure.as_ref())
+            Analysed::along(&names_of(&document), &text, structure.as_ref())
         });
-        Ok((Prepared { document, tags, new_tags, new_text }, bytes))
+        Ok((Prepared { document, new_fields, new_text }, bytes))
     }
 }

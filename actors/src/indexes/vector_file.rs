@@ -1,12 +1,14 @@
 //! The blob with the vectors of a document: the byte 1 for its format, then for each passage the hash of its text
 //! (8 bytes), its start, its end and its dimensions (4 bytes each, big-endian), and one signed byte per dimension.
-//! A verdict has one dimension.
+//! A verdict has the bytes of its result in their place.
 
 use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _};
 
 const FORMAT: u8 = 1;
+/// The place of a title: its verdict holds for the whole text.
+pub(super) const TITLE: Range<u32> = 0..u32::MAX;
 
 /// The vector of a passage. It is empty if the encoder refused the text.
 #[derive(Debug, PartialEq, Eq)]
@@ -17,7 +19,11 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// The row of a verdict has one number, which is 0 for a harmless passage.
+    pub(super) fn is_title(&self) -> bool {
+        self.bytes == TITLE
+    }
+
+    /// Whether the row of a verdict is not clean.
     pub(super) fn is_attack(&self) -> bool {
         self.vector != [0]
     }

@@ -5,9 +5,8 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use protocol::Digest;
-use protocol::documents::Document;
-use protocol::documents::search::{JudgedPassages, Request, Verdicts};
-use protocol::jobs::Blob;
+use protocol::documents::search::{PassageMatch, Request};
+use protocol::documents::{Document, JudgedPassages, Judgement, PassageVerdict, Verdicts};
 use protocol::models::{BUILT_IN, THOROUGH, Task};
 use protocol::peer::OwnerRequest;
 use protocol::records::Collection as _;
@@ -16,7 +15,8 @@ use raft::Group;
 use search::Key;
 
 use super::corpus::{Corpus, DetectorId, Progress, key_of};
-use super::{IndexError, Indexes, unless_lost, vector_file};
+use super::vector_file::{self, Row};
+use super::{IndexError, Indexes, unless_lost};
 
 /// Records that are read while the state is locked.
 const READ_RECORDS_MAX: usize = 256;
@@ -61,50 +61,64 @@ impl Indexes {
         Ok(Some(detector))
     }
 
-    /// The stored verdict on a passage of the content that the index has. An attack stays one until the document is
+    /// Adds the stored verdict on a passage of the content that the index has. A mark stays until the document is
     /// judged again, after a change of the detector and after an edit of other passages.
-    pub(super) async fn stored_verdict(
+    pub(super) async fn add_verdict(
         &self,
         (group, corpus): (&Group, &Corpus),
         detector: Option<DetectorId>,
-        (document, text): (&Document, Blob),
-        (content, bytes): (Key, Range<u32>),
-    ) -> Result<Option<bool>, IndexError> {
+        (document, content): (&Document, Key),
+        passage: &mut PassageMatch,
+    ) -> Result<(), IndexError> {
         let Some(record) = corpus.record::<Verdicts>(group, &Verdicts::record(document.id))? else {
-            return Ok(None);
+            return Ok(());
         };
         if record.content != content || key_of(document) != content {
-            return Ok(self.had_attack(corpus, record, text, bytes).await?.then_some(true));
+            if !record.attacks.is_empty() {
+                passage.next_mark = Some(passage.bytes.end);
+                passage.former_verdict = self.former_verdict(corpus, &record, passage).await?;
+            }
+            return Ok(());
         }
-        let is_current =
-            record.is_complete && detector.is_some_and(|it| it.hash == record.detector);
-        Ok(Some(record.has_attack_in(&bytes)).filter(|&is_attack| is_attack || is_current))
+        let bytes = passage.bytes.start as u32..passage.bytes.end as u32;
+        let next = record.attacks.iter().find(|marked| marked.end > bytes.end);
+        passage.next_mark = next.map(|marked| marked.start.max(bytes.end) as usize);
+        if record.has_attack_in(&bytes) {
+            let whole = PassageVerdict { text: Judgement::Attack, has_attack_in_title: false };
+            passage.verdict = Some(
+                verdict_of(&self.judged_rows(corpus, &record).await?, &bytes).unwrap_or(whole),
+            );
+        } else if record.is_complete && detector.is_some_and(|it| it.hash == record.detector) {
+            passage.verdict = Some(PassageVerdict::default());
+            passage.releases.clear();
+        }
+        Ok(())
     }
 
-    /// Whether the verdicts on another version of the document call the same passage an attack.
-    async fn had_attack(
+    /// The mark that the same passage had in another version of the document.
+    async fn former_verdict(
         &self,
         corpus: &Corpus,
-        former: Verdicts,
-        text: Blob,
-        bytes: Range<u32>,
-    ) -> Result<bool, IndexError> {
-        if former.attacks.is_empty() {
-            return Ok(false);
-        }
-        let blobs = self.blobs.of(corpus.tenant);
-        let text = unless_lost(blobs.get(text).await)?.unwrap_or_default();
-        let Some(passage) = text.get(bytes.start as usize..bytes.end as usize) else {
-            return Ok(false);
-        };
-        let hash = Digest::blake3(passage).prefix();
-        Ok(match former.passages {
-            JudgedPassages::List(all) => all.contains(&(hash, true)),
-            JudgedPassages::Blob(file) => {
-                let file = unless_lost(blobs.get(file).await)?.unwrap_or_default();
-                vector_file::rows(&file).any(|row| row.hash == hash && row.is_attack())
-            }
-        })
+        former: &Verdicts,
+        passage: &PassageMatch,
+    ) -> Result<Option<Judgement>, IndexError> {
+        let text = unless_lost(self.blobs.of(corpus.tenant).get(passage.of.text).await)?
+            .unwrap_or_default();
+        let hash = text.get(passage.bytes.clone()).map(|own| Digest::blake3(own).prefix());
+        let rows = self.judged_rows(corpus, former).await?;
+        let row = rows.iter().find(|row| Some(row.hash) == hash && row.is_attack());
+        Ok(row.map(|row| Judgement::of_result(&row.vector)))
+    }
+
+    /// The verdicts of a document that has a mark.
+    pub(super) async fn judged_rows(
+        &self,
+        corpus: &Corpus,
+        record: &Verdicts,
+    ) -> Result<Vec<Row>, IndexError> {
+        let JudgedPassages::Blob(file) = record.passages else { return Ok(Vec::new()) };
+        let file = unless_lost(self.blobs.of(corpus.tenant).get(file).await)?.unwrap_or_default();
+        Ok(vector_file::rows(&file).collect())
     }
 
     /// The name of a detector as the status shows it.
@@ -138,6 +152,12 @@ impl Indexes {
 }
 
 impl Corpus {
+    /// Has the owner store the verdicts that the documents lack.
+    pub(super) fn want_verdicts(&self) {
+        self.wants_verdicts.store(true, Ordering::Relaxed);
+        self.may_lack_vectors.store(true, Ordering::Relaxed);
+    }
+
     /// Whether the documents that lack verdicts get them now.
     pub(super) fn is_judging(&self, detector: DetectorId) -> bool {
         detector.version.is_some() || self.wants_verdicts.load(Ordering::Relaxed)
@@ -151,6 +171,12 @@ impl Corpus {
             self.wants_verdicts.store(false, Ordering::Relaxed);
         }
     }
+}
+
+/// The verdict on the passage at these bytes, if the rows have it.
+pub(super) fn verdict_of(rows: &[Row], bytes: &Range<u32>) -> Option<PassageVerdict> {
+    let text = Judgement::of_result(&rows.iter().find(|row| row.bytes == *bytes)?.vector);
+    Some(PassageVerdict { text, has_attack_in_title: rows[0].is_title() && rows[0].is_attack() })
 }
 
 /// Returns whether there may be more.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::metrics::metrics;
 use futures::future::BoxFuture;
-use protocol::documents::search::Request;
+use protocol::documents::search::{Lookup, Request};
 use protocol::peer::OwnerRequest;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId, TenantId};
@@ -35,7 +35,13 @@ pub(super) fn can_answer(request: &OwnerRequest) -> bool {
         );
     };
     let search = if let Request::ForUser(_, search) = &**search { search } else { search };
-    !matches!(**search, Request::Status | Request::History(_) | Request::StoreVerdicts)
+    !matches!(
+        **search,
+        Request::Status
+            | Request::History(_)
+            | Request::StoreVerdicts
+            | Request::Scoped(_, Lookup::Marked(_))
+    )
 }
 
 impl Router {

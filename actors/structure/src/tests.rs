@@ -180,7 +180,7 @@ fn the_name_of_a_section_is_short_whatever_its_line() {
     let text = format!("1.1{}Fees\nThey are due.", " ".repeat(5_000));
     let structure = Structure::inferred(&text);
     let longest = structure.contexts(&text).filter_map(|it| Some(it.section?.len())).max();
-    assert_eq!(longest, Some(HEADING_BYTES_MAX));
+    assert_eq!(longest, Some(crate::HEADING_BYTES_MAX));
 }
 
 #[test]

@@ -1,6 +1,10 @@
-//! `skep collection`: the retention and the legal hold of collections of documents.
+//! `skep collection`: the sizes and the rules of collections of documents.
+
+use std::collections::BTreeMap;
 
 use client::collections::{CollectionRules, DocumentCollection};
+use client::{Client, all_pages};
+use serde_json::json;
 
 use crate::Context;
 use crate::failure::Failure;
@@ -31,12 +35,20 @@ pub enum Command {
         #[arg(action = clap::ArgAction::Set, value_name = "BOOL")]
         is_on: bool,
     },
+    /// Set whether answers quote the documents of a collection whatever a scan finds in them
+    Trust {
+        /// The name of the collection
+        name: String,
+        /// true or false
+        #[arg(action = clap::ArgAction::Set, value_name = "BOOL")]
+        is_on: bool,
+    },
     /// The rules of one collection
     Get {
         /// The name of the collection
         name: String,
     },
-    /// All collections that have rules
+    /// All collections that have documents or rules
     List,
 }
 
@@ -52,10 +64,39 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::AuditReads { name, is_on } => {
             vec![client.audit_collection_reads(&name, is_on).await?.body]
         }
+        Command::Trust { name, is_on } => vec![client.trust_collection(&name, is_on).await?.body],
         Command::Get { name } => vec![client.collection(&name).await?.body],
-        Command::List => client::all_pages(async |cursor| client.collections(cursor).await).await?,
+        Command::List => return list(&client, context.output).await,
     };
     print(collections, context.output)
+}
+
+/// A user who is no admin sees only the sizes. A suspended tenant and an older cluster have only the rules.
+async fn list(client: &Client, output: Output) -> Result<(), Failure> {
+    let sizes = all_pages(async |cursor| client.collection_sizes(cursor).await).await;
+    let rules = match all_pages(async |cursor| client.collections(cursor).await).await {
+        Err(error) if error.status() == Some(403) && sizes.is_ok() => None,
+        rules => Some(rules?),
+    };
+    let sizes = match sizes {
+        Ok(sizes) => sizes,
+        Err(error) => {
+            output.note(&format!("only the collections with rules are listed: {error}"));
+            return print(rules.unwrap_or_default(), output);
+        }
+    };
+    let none = json!({"retention_days": null, "legal_hold": false, "audit_reads": false, "trusted": false});
+    let none = if rules.is_some() { none } else { json!({}) };
+    let mut rows = BTreeMap::from_iter(sizes.iter().map(|size| (&size.name, none.clone())));
+    rows.extend(rules.iter().flatten().map(|rules| (&rules.name, json!(rules))));
+    for (&name, row) in &mut rows {
+        let size = sizes.binary_search_by_key(&name, |size| &size.name).ok().map(|at| &sizes[at]);
+        row["name"] = json!(name);
+        row["documents"] = json!(size.map_or(0, |size| size.documents));
+        row["bytes"] = json!(size.map_or(0, |size| size.bytes));
+    }
+    let fields = ["name", "documents", "bytes", "retention_days", "legal_hold", "trusted"];
+    Ok(output.items(&Vec::from_iter(rows.into_values()), &fields)?)
 }
 
 fn print(collections: Vec<DocumentCollection>, output: Output) -> Result<(), Failure> {
@@ -68,7 +109,9 @@ fn print(collections: Vec<DocumentCollection>, output: Output) -> Result<(), Fai
             collection.retention_days.map(|days| days.to_string()).unwrap_or_default(),
             if collection.legal_hold { "yes" } else { "no" }.to_owned(),
             collection.versioned.updated_at,
+            if collection.trusted { "yes" } else { "no" }.to_owned(),
         ]
     });
-    Ok(output.table(&["NAME", "RETENTION DAYS", "LEGAL HOLD", "CHANGED"], rows.collect())?)
+    Ok(output
+        .table(&["NAME", "RETENTION DAYS", "LEGAL HOLD", "CHANGED", "TRUSTED"], rows.collect())?)
 }

@@ -7,7 +7,9 @@ mod export;
 mod files;
 mod import;
 mod put;
+mod releases;
 mod replace;
+pub(crate) mod scope;
 
 use std::io::{IsTerminal as _, Write as _};
 
@@ -27,7 +29,7 @@ pub enum Command {
     /// All documents
     List {
         #[command(flatten)]
-        within: Within,
+        scope: scope::Scope,
         /// Only documents whose title contains this, in any case
         #[arg(long, env = "SKEP_TITLE", value_name = "TEXT")]
         title: Option<String>,
@@ -79,7 +81,14 @@ pub enum Command {
         #[arg(long, env = "SKEP_BOOLEAN")]
         boolean: bool,
         #[command(flatten)]
-        within: Within,
+        scope: scope::Scope,
+    },
+    /// Move a document into another collection
+    Move {
+        /// The document
+        id: String,
+        /// The collection; '' takes the document out of its own
+        collection: String,
     },
     /// Save the changes between two versions as tracked changes for Word or as a page, Markdown, or the original file
     Export(export::Arguments),
@@ -87,6 +96,8 @@ pub enum Command {
     Files(files::Command),
     #[command(flatten)]
     Access(access::Command),
+    #[command(flatten)]
+    Releases(releases::Command),
     /// Delete a document with all its versions
     Delete {
         /// The document
@@ -122,12 +133,20 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let output = context.output;
     match command {
         Command::Import(import) => Box::pin(import::run(import, &client, output)).await?,
-        Command::List { within, title } => {
+        Command::List { scope, title } => {
+            let scope = scope.into();
             let all = all_pages(async |cursor| {
-                client.find_documents(within.collection.as_deref(), title.as_deref(), cursor).await
+                client.documents_within(&scope, title.as_deref(), cursor).await
             })
             .await?;
+            if all.is_empty() {
+                scope::explain_empty(&client, &scope, output).await;
+            }
             output.items(&all, FIELDS)?;
+        }
+        Command::Move { id, collection } => {
+            let collection = Some(collection.as_str()).filter(|name| !name.is_empty());
+            output.items(&[client.move_document(&id, collection).await?.body], FIELDS)?;
         }
         Command::Text { id, number } => {
             let text = client.document(&id, number).await?.body.text.unwrap_or_default();
@@ -155,22 +174,24 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Restore { id, number } => {
             output.items(&[client.restore_document(&id, number).await?.body], FIELDS)?;
         }
-        Command::Search { query, boolean, within } => {
-            let collection = within.collection.as_deref();
+        Command::Search { query, boolean, scope } => {
+            let scope = scope.into();
             let all = all_pages(async |cursor| {
-                if boolean {
-                    client.find_words_boolean(&query, collection, cursor).await
-                } else {
-                    client.find_words(&query, collection, cursor).await
-                }
+                client.find_words_within(&scope, &query, boolean, cursor).await
             })
             .await
-            .map_err(|error| calls::needing("boolean search", error))?;
+            .map_err(|error| {
+                calls::needing(if boolean { "boolean search" } else { "filters" }, error)
+            })?;
+            if all.is_empty() {
+                scope::explain_empty(&client, &scope, output).await;
+            }
             output.items(&all, &["document_id", "start", "context"])?;
         }
         Command::Export(arguments) => export::run(&client, arguments, output).await?,
         Command::Files(command) => Box::pin(files::run(command, &client, output)).await?,
         Command::Access(command) => Box::pin(access::run(command, &client, output)).await?,
+        Command::Releases(command) => Box::pin(releases::run(command, &client, output)).await?,
         Command::Delete { id } => {
             client.delete_document(&id, None).await?;
             output.note("the document is deleted");

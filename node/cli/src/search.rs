@@ -1,11 +1,14 @@
 //! `skep search`, `skep ask` and `skep index`: search a tenant's documents, answer questions from them, and manage
 //! their indexes.
 
-use client::search::{CitedAnswer, Question, Search};
+use client::search::{Citation, CitedAnswer, Correction, DocumentScope, Question};
 
 use crate::Context;
-use crate::documents::Within;
+use crate::documents::scope::Scope;
 use crate::failure::Failure;
+use crate::output::Output;
+
+mod passages;
 
 /// The note of `skep ask` on the models for answers.
 const BETTER_ANSWERS: &str = "answers get better with a reranker and a reader, which an operator adds with `skep model install answers`";
@@ -13,21 +16,7 @@ const BETTER_ANSWERS: &str = "answers get better with a reranker and a reader, w
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// Find passages of documents by words and by meaning
-    Search {
-        /// Words or a question
-        query: String,
-        /// Rank by words, by meaning, or by both [default: hybrid]
-        #[arg(long, env = "SKEP_SEARCH_MODE", value_parser = ["hybrid", "text", "vector"])]
-        mode: Option<String>,
-        /// Order the hits with the reranker
-        #[arg(long, env = "SKEP_RERANK")]
-        rerank: bool,
-        /// How many hits at most [default: 10]
-        #[arg(long, env = "SKEP_SEARCH_LIMIT", value_name = "N")]
-        limit: Option<usize>,
-        #[command(flatten)]
-        within: Within,
-    },
+    Search(passages::Arguments),
     /// Answer a question from the documents, with citations
     Ask {
         /// The question
@@ -36,7 +25,7 @@ pub enum Command {
         #[arg(long, env = "SKEP_CONVERSATION", value_name = "NAME")]
         conversation: Option<String>,
         #[command(flatten)]
-        within: Within,
+        scope: Scope,
     },
     /// Show and rebuild the search indexes
     #[command(subcommand)]
@@ -60,27 +49,19 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     let printed = match command {
-        Command::Search { query, mode, rerank, limit, within: Within { collection } } => {
-            let search = Search { query, mode, collection, limit, ..Search::default() };
-            let hits = if rerank {
-                client.search_reranked(&search).await?
-            } else {
-                client.search(&search).await?
-            };
-            output.items(&hits.data, &["document_id", "title", "start", "quarantined", "text"])
-        }
-        Command::Ask { question, conversation: conversation_id, within: Within { collection } } => {
-            let answer = client
-                .ask(&Question { question, collection, conversation_id, ..Question::default() })
-                .await?
-                .body;
+        Command::Search(arguments) => return passages::run(arguments, &client, output).await,
+        Command::Ask { question, conversation: conversation_id, scope } => {
+            let DocumentScope { collection, filter, document_ids } = scope.into();
+            let question = Question { question, collection, filter, conversation_id, k: None };
+            let answer = client.ask_about(&question, document_ids.as_deref()).await?.body;
             if output.is_json() {
                 output.json(&answer)?;
             } else {
-                for line in lines(&answer) {
+                for line in lines(&answer).iter().flat_map(|text| text.lines()) {
                     output.line(&line.replace(char::is_control, " "))?;
                 }
             }
+            note_corrections(&answer.corrections, output);
             match &answer.fallback {
                 Some(reason) => output.note(reason),
                 None if answer.answered_by == "extractive" => output.note(BETTER_ANSWERS),
@@ -112,20 +93,33 @@ fn lines(answer: &CitedAnswer) -> Vec<String> {
     let quotes = sources.iter().map(|(number, cited)| format!("{} [{number}]", cited.text));
     let text = if is_quoted { Vec::from_iter(quotes).join(" ") } else { answer.answer.clone() };
     let mut lines = vec![text];
-    for (number, cited) in sources {
-        let name = cited.title.as_ref().unwrap_or(&cited.document_id);
-        let location = Some(cited.location.to_string()).filter(|it| !it.is_empty());
-        let location = location.map(|it| format!(" ({it})")).unwrap_or_default();
-        lines.push(format!(
-            "[{number}] {name}, characters {} to {}{location}",
-            cited.start, cited.end
-        ));
+    if let Some(notice) = &answer.notice {
+        lines.retain(|_| !answer.citations.is_empty());
+        lines.push(notice.detail.clone());
+    }
+    lines.extend(sources.iter().map(|(number, cited)| format!("[{number}] {}", place(cited))));
+    for close in &answer.closest {
+        lines.push(format!("closest: {}", place(close)));
+        lines.push(format!("  {}", Vec::from_iter(close.text.split_whitespace()).join(" ")));
     }
     lines.extend(answer.unsupported.iter().map(|claim| format!("not supported: {claim}")));
     if answer.withheld > 0 {
         lines.push(format!("quarantined passages withheld: {}", answer.withheld));
     }
     lines
+}
+
+fn place(cited: &Citation) -> String {
+    let name = cited.title.as_ref().unwrap_or(&cited.document_id);
+    let location = Some(cited.location.to_string()).filter(|it| !it.is_empty());
+    let location = location.map(|it| format!(" ({it})")).unwrap_or_default();
+    format!("{name}, characters {} to {}{location}", cited.start, cited.end).replace('\n', " ")
+}
+
+fn note_corrections(corrections: &[Correction], output: Output) {
+    for Correction { typed, searched } in corrections {
+        output.note(&format!("no document has {typed:?}, so {searched:?} was searched"));
+    }
 }
 
 #[cfg(test)]

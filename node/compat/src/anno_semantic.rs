@@ -9,7 +9,7 @@ use documents::answers::{Ask, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, metering, question};
 use documents::{change_documents, redline};
 use protocol::Digest;
-use protocol::documents::search::Tag;
+use protocol::documents::search::Scope;
 use protocol::documents::{Change, NewDocument, TEXT_CHARS_MAX};
 use protocol::features::Feature;
 use protocol::id::DocumentId;
@@ -103,11 +103,10 @@ impl Semantic {
     fn read(object: &mut Object<'_, '_>) -> Option<Self> {
         let limit = object.optional("k", |k| k.integer(1..=20)).unwrap_or(5);
         let least = object.optional("minScore", |score| score.number(-1.0..=1.0)).unwrap_or(-1.0);
-        let tags = Tag::all(
-            Some(&RecordKey::constant(COLLECTION)),
-            documents::metadata(object, "filter").as_ref(),
-        );
-        Some(Self(Search::hybrid(object.required("query", question)?, tags, limit), least as f32))
+        let filter = documents::scopes::filter(object, "filter");
+        let scope =
+            Scope { collection: Some(RecordKey::constant(COLLECTION)), filter, documents: None };
+        Some(Self(Search::hybrid(object.required("query", question)?, scope, limit), least as f32))
     }
 }
 
@@ -153,8 +152,9 @@ async fn index(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Index>) -> 
 async fn find(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) -> HttpResult {
     let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     let compute = async |grant| {
-        let (Semantic(search, least), mut seen) = (body.value, HashSet::new());
-        let (limit, search) = (search.limit, Search { limit: PASSAGES_MAX, ..search });
+        let Semantic(mut search, least) = body.value;
+        let mut seen = HashSet::new();
+        let limit = std::mem::replace(&mut search.query.limit, PASSAGES_MAX);
         let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
         let hits = found
             .hits
@@ -191,7 +191,7 @@ async fn rag(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Rag>) -> HttpR
                 "url": urls.get(&it.document_id)})
         };
         let citations: Value = answer.citations.iter().map(cite).collect();
-        let body = json!({"answer": answer.answer, "citations": citations, "summaries": summaries, "_cached": false});
+        let body = json!({"answer": answer.with_warning(), "citations": citations, "summaries": summaries, "_cached": false});
         Ok(admitted.respond(StatusCode::OK, &body))
     };
     once.respond(compute).await

@@ -12,7 +12,7 @@ use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
 use documents::{Granted, Named, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
-use protocol::documents::search::{Mode, Tag};
+use protocol::documents::search::{Mode, Scope};
 use protocol::features::Feature;
 use protocol::id::DocumentId;
 use serde_json::value::RawValue;
@@ -78,7 +78,7 @@ impl FromShape for Advice {
         let conversation = object.optional("conversation_id", conversation);
         let question = object.required("query", |text| text.text(5..=QUERY_CHARS_MAX))?;
         Some(Self(Ask {
-            search: Search::hybrid(question, Vec::new(), PASSAGES_DEFAULT),
+            search: Search::hybrid(question, Scope::default(), PASSAGES_DEFAULT),
             conversation,
         }))
     }
@@ -109,7 +109,7 @@ fn advice_of(answer: CitedAnswer) -> Value {
     let time = answer.timings;
     // There are no agents, no cache of answers and no detection of bias, so their fields are empty.
     json!({
-        "advice": answer.answer, "sources": sources_of(&answer.citations), "confidence_score": answer.confidence,
+        "advice": answer.with_warning(), "sources": sources_of(&answer.citations), "confidence_score": answer.confidence,
         "processing_time_ms": time.total_ms, "was_cached": false, "cache_hit_rate": 0, "agent_trace": [],
         "performance_metrics": {"total_latency_ms": time.total_ms, "rag_retrieval_ms": time.retrieval_ms,
             "llm_inference_ms": time.model_ms, "cache_lookup_ms": 0, "agent_coordination_ms": 0},
@@ -177,9 +177,10 @@ impl FromQuery for SearchQuery {
         ] {
             parameters.about(name, about);
         }
-        let tags = Tag::all(None, Some(&filter.into_iter().flatten().collect()));
+        let filter = Value::from_iter(filter.into_iter().flatten());
+        let scope = Scope { filter: Some(filter.to_string()), ..Scope::default() };
         Some(Self {
-            search: Search::hybrid(query?, tags, PASSAGES_MAX),
+            search: Search::hybrid(query?, scope, PASSAGES_MAX),
             offset,
             limit,
             least: least.unwrap_or(0.5),
@@ -252,7 +253,7 @@ async fn find(
 ) -> HttpResult {
     let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
     let viewpoint = caller.viewpoint(&app).await?;
-    let query = search.question.clone();
+    let query = search.query.question.clone();
     let began = Instant::now();
     let hits = search.run(&app, &viewpoint, grant).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
@@ -300,8 +301,8 @@ async fn similar(
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
     drop(read);
     let id = document.id.to_string();
-    let search =
-        Search { mode: Mode::Vector, ..Search::hybrid(question, Vec::new(), PASSAGES_MAX) };
+    let mut search = Search::hybrid(question, Scope::default(), PASSAGES_MAX);
+    search.query.mode = Mode::Vector;
     let mut hits = search.run(&app, &viewpoint, grant).await?.hits;
     metering::count(&app, &caller, metering::Request::Counted).await?;
     hits.retain(|hit| hit.document_id != id);
@@ -320,7 +321,8 @@ impl FromShape for Semantic {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         object.optional("ranking_algorithm", |name| name.one_of(&[("relevance", ())]));
         let limit = object.optional("top_k", |k| k.integer(1..=PASSAGES_MAX)).unwrap_or(10);
-        let tags = Tag::all(None, documents::metadata(object, "filters").as_ref());
+        let scope =
+            Scope { filter: documents::scopes::filter(object, "filters"), ..Scope::default() };
         let is_given = object.may_have("search_terms") || object.may_have("query");
         let terms = object.optional("search_terms", |all| {
             all.about("This or `query` is required")
@@ -331,7 +333,7 @@ impl FromShape for Semantic {
             object.mistake("search_terms", "is required");
         }
         let words: Vec<_> = terms.into_iter().flatten().chain(query).collect();
-        Some(Self(Search::hybrid(words.join(" "), tags, PASSAGES_MAX), limit))
+        Some(Self(Search::hybrid(words.join(" "), scope, PASSAGES_MAX), limit))
     }
 }
 

@@ -2,20 +2,21 @@
 import { call, follow, may } from '../api.js';
 import { Bar, Choice, Pending, Wrong, attempt, html, tell } from '../parts.js';
 import { useEffect, useState } from '../vendor.js';
-import { locationOf } from './original.js';
+import { Corrections, detailsOf, linkTo, placeOf } from './hits.js';
 
-/** @typedef {{ document_id: string, version: number, start: number, end: number }} Place */
-/** @typedef {Place & { title: string | null, text: string, source: number, page?: number }} Citation */
+/** @import { Correction, Place } from './hits.js' */
+/** @typedef {Place & { title: string | null, text: string, source: number, page?: number, date?: string }} Citation */
 /**
  * @typedef {{ id: string, answer: string, citations: Citation[], unsupported: string[], confidence: number,
- *   answered_by: string, fallback?: string, withheld: number }} Checked
+ *   answered_by: string, fallback?: string, withheld: number, withheld_sources?: Place[], closest?: Citation[],
+ *   notice?: { detail: string }, corrections?: Correction[] }} Checked
  */
 
-/** The address of a place in one version of a document. @param {Place} place */
-export const placeOf = ({ document_id: id, version, start, end }) => `#/documents/${id}/${version}/${start}/${end}`;
+/** A fenced block of Markdown. The group is its code. */
+const CODE = /\n*^```[^`\n]*\n([^]*?)\n```$\n*/mu;
 
-/** @param {{ query: string, collection?: string }} props */
-export function Answer({ query, collection }) {
+/** @param {{ query: string, scope: object }} props */
+export function Answer({ query, scope }) {
   const [{ draft, checked, problem }, setState] = useState({});
   useEffect(() => {
     const stop = new AbortController();
@@ -25,7 +26,7 @@ export function Answer({ query, collection }) {
       if (kind === 'delta') text = (id === 1 ? '' : text) + data.text;
       setState(kind === 'done' ? { checked: data } : { draft: text });
     };
-    const body = { question: query, collection, stream: true };
+    const body = { question: query, ...scope, stream: true };
     follow('answer', { abort: stop.signal, body }, take).catch((error) => setState({ problem: error }));
     return () => stop.abort();
   }, []);
@@ -35,16 +36,22 @@ export function Answer({ query, collection }) {
   return html`<p class="reply quiet" dir="auto" aria-busy="true">${draft}</p><p class="small quiet">This text is not checked yet.</p>`;
 }
 
-/** @param {Checked} answer */
-function Cited({ id, answer, citations, unsupported, confidence, answered_by: writer, fallback, withheld }) {
+/** @type {(text: string, prose?: (text: string) => unknown) => unknown[]} */
+const withCode = (text, prose = String) => text.split(CODE).map((piece, i) => (i % 2 === 1 ? html`<code dir="ltr">${piece}</code>` : prose(piece)));
+
+/** @param {Checked} checked */
+function Cited(checked) {
+  const { id, answer, citations, unsupported, confidence, answered_by: writer, fallback, withheld, notice } = checked;
   // A language model writes the numbers of its passages into the text. Other answers are the cited sentences.
   const isWritten = writer === 'model';
   const numberOf = (/** @type {Citation} */ citation) => (isWritten ? citation.source : citations.indexOf(citation) + 1);
+  // The style sheet draws the number, so that a copy of "EUR 180" does not become "EUR 1801".
   const link = (/** @type {Citation} */ citation) =>
-    html`<a class="number" href=${placeOf(citation)} aria-label="Citation ${numberOf(citation)}">${numberOf(citation)}</a>`;
-  const written = () =>
-    answer.split(/(\[\^?\d+\])/u).map((piece, i) => {
-      const citation = i % 2 === 1 && citations.find(({ source }) => source === Number(piece.replace(/\D/gu, '')));
+    html`<a class="number" href=${placeOf(citation)} aria-label="Citation ${numberOf(citation)}" data-number=${numberOf(citation)}></a>`;
+  // An index in code, such as `list[1]`, is no citation.
+  const written = (/** @type {string} */ text) =>
+    text.split(/(`[^`\n]+`|\[\^?\d+\])/u).map((piece, i) => {
+      const citation = i % 2 === 1 && piece.startsWith('[') && citations.find(({ source }) => source === Number(piece.replace(/\D/gu, '')));
       return citation ? link(citation) : piece;
     });
   const quoted = () => {
@@ -53,24 +60,32 @@ function Cited({ id, answer, citations, unsupported, confidence, answered_by: wr
       const start = answer.indexOf(citation.text, done);
       const from = done;
       done = start < 0 ? answer.length : start + citation.text.length;
-      return [answer.slice(from, done), link(citation)];
+      return [withCode(answer.slice(from, done)), link(citation)];
     });
     return [pieces, answer.slice(done)];
   };
   const percent = `${Math.round(confidence * 100)} %`;
-  return html`<p class="reply" dir="auto" role="status">${isWritten ? written() : quoted()}</p>
+  const refusal = citations.length === 0 && notice?.detail;
+  return html`<${Corrections} corrections=${checked.corrections} />
+    <p class=${answer.includes('\n') ? 'reply multiline' : 'reply'} dir="auto" role="status">${refusal || (isWritten ? withCode(answer, written) : quoted())}</p>
+    ${notice && !refusal && html`<p class="remarks" role="status">${notice.detail}</p>`}
     ${citations.length > 0 && html`<div class="quota small quiet"><${Bar} thin label="Confidence ${percent}" parts=${[[confidence, 'used']]} />
       <span>Confidence ${percent}. ${isWritten ? 'A language model wrote this.' : 'Quoted from the documents.'}</span></div>`}
     ${unsupported.map((claim) => html`<p class="warm">Not supported by the documents: <q>${claim}</q></p>`)}
-    ${withheld > 0 && html`<p class="warm">Passages left out because a scan finds an attack in them: ${withheld}</p>`}
+    ${withheld > 0 && html`<p class="warm">Passages left out, whole or in part, because a scan marks them: ${withheld}.
+      ${may('jobs:read') && html` <a href="#/quarantine">Review the quarantine</a>`}</p>`}
     ${fallback && html`<p class="small quiet">Answered without the model: ${fallback}</p>`}
-    ${citations.length > 0 && html`<section class="part"><h2>Citations</h2><ol class="citations">${citations.map(
-      (citation) => html`<li><span class="number">${numberOf(citation)}</span><div>
-        <a href=${placeOf(citation)}><bdi>${citation.title || citation.document_id}</bdi></a> <span class="small quiet">version ${citation.version}${locationOf(citation) && html`, <bdi>${locationOf(citation)}</bdi>`}</span>
-        <p dir="auto">${citation.text}</p></div></li>`,
-    )}</ol></section>`}
+    <${Sources} title="Citations" sources=${citations} numberOf=${numberOf} />
+    <${Sources} title="Withheld sources" sources=${checked.withheld_sources} />
+    <${Sources} title="Closest passages" sources=${checked.closest} />
     ${may('documents:write') && html`<${Feedback} id=${id} />`}`;
 }
+
+/** @param {{ title: string, sources?: (Place & { text?: string })[], numberOf?: (source: Place) => number }} props */
+const Sources = ({ title, sources = [], numberOf }) => sources.length > 0 && html`<section class="part"><h2>${title}</h2><ol class="citations">${sources.map(
+  (source) => html`<li>${numberOf && html`<span class="number" data-number=${numberOf(source)}></span>`}
+    <div>${linkTo(source)} ${detailsOf(source)}${source.text && html`<p dir="auto">${withCode(source.text)}</p>`}</div></li>`,
+)}</ol></section>`;
 
 /** @param {{ id: string }} props */
 function Feedback({ id }) {

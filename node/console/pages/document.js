@@ -1,7 +1,9 @@
 // One document. `#/documents/ID` is its current text, `…/3` shows what version 3 changed, `…/1-3` the redline between two
 // versions, and `…/3/START/END` marks a place, counted in characters.
-import { call, may, request } from '../api.js';
+import { call, may, request, session } from '../api.js';
 import { blockFinder, merge, readable, unitAt } from '../documents/blocks.js';
+import { move } from '../documents/collections.js';
+import { searchOf } from '../documents/hits.js';
 import { Pages } from '../documents/original.js';
 import { Redline, Remark, remarkOf } from '../documents/redline.js';
 import { Text } from '../documents/text.js';
@@ -118,15 +120,23 @@ function Page({ stored, versions, reload }) {
       },
     });
   const restore = () => attempt(async () => showNew((await write('restoreDocument', { version: view.to })).version));
+  const moveTo = async (/** @type {string | null} */ collection) => {
+    await write('changeDocument', { collection });
+    await reload();
+    tell('The document is moved');
+  };
+  const mayAsk = may(session.value?.operator ? 'documents:write' : 'documents:read');
   const about = [`Version ${newest}`, some(stored.characters, 'character'), stored.collection && `in ${stored.collection}`, stored.restricted && 'restricted'];
   const mayEdit = mayOn(stored, 'editor');
-  return html`<${Head} title=${stored.title || id} text=${about.filter(Boolean).join(', ')}>${
+  return html`<${Head} title=${stored.title || id} text=${about.filter(Boolean).join(', ')}>
+    ${mayAsk && html`<a class="button" href=${searchOf({ kind: 'answer', only: id })}>Ask</a>`}${
       mayEdit &&
       html`<button type="button" class=${isEditing ? 'button' : 'button main'} aria-expanded=${String(isEditing)} ref=${opener}
           onClick=${() => edit(isEditing ? null : String(getSelection()).trim())}>Redline</button>
         ${may('documents:write') && html`<button type="button" class="button" onClick=${upload}>Upload a version</button>`}
         ${mayOn(stored, 'owner') && html`<button type="button" class="button" onClick=${() => attempt(() => share(stored, reload))}>Share</button>`}
-        ${mayDelete(stored) && html`<button type="button" class="button" onClick=${() => remove(stored)}>Delete</button>`}`
+        ${mayDelete(stored) && html`<button type="button" class="button" onClick=${() => move(stored, moveTo)}>Move</button>
+          <button type="button" class="button" onClick=${() => remove(stored)}>Delete</button>`}`
     }<//>
     ${notes.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the file</h2>
       <ul>${notes.map((/** @type {string} */ line) => html`<li>${line}</li>`)}</ul></div>`}

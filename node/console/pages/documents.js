@@ -1,5 +1,6 @@
 // The documents of a tenant: their list, and the upload of files. `#/documents/ID` is one document.
 import { Problem, call, may } from '../api.js';
+import { Names, Sizes, useCollections } from '../documents/collections.js';
 import { Blank, Field, Head, Loaded, ask, html, n, some, tell, useData, useSettled, when } from '../parts.js';
 import { withUpload } from '../upload.js';
 import { useState } from '../vendor.js';
@@ -17,7 +18,7 @@ function List() {
   const query = { title: filter.title.trim(), collection: filter.collection.trim() };
   const from = cursor?.filter === filter ? cursor.next : '';
   const page = useData((abort) => call('documents', { abort, query: { order: 'desc', ...query, cursor: from } }), [filter, from]);
-  const collections = [...new Set(page.value?.data.map((one) => one.collection))].filter(Boolean).sort();
+  const collections = useCollections();
   const row = (one) => html`<tr key=${one.id}><td><a class="name" href=${`#/documents/${one.id}`}>${one.title || one.id}</a>
     ${one.restricted && html` <span class="tag">restricted</span>`}
     ${one.unread?.length > 0 && html` <span class="tag">${one.ocr === 'pending' ? 'waits for OCR' : 'read in part'}</span>`}</td>
@@ -36,13 +37,15 @@ function List() {
   const uploaded = (found) => {
     setNotes(found);
     page.reload();
+    collections.reload();
   };
   return html`<${Head} title="Documents" text="Each change makes a version, and the next search finds it.">
       ${may('documents:write') && html`<button type="button" class="button main" onClick=${() => upload(query.collection, uploaded)}>Upload</button>`}<//>
     ${notes.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the files</h2>
       <ul>${notes.map(({ name, text, look }) => html`<li class=${look}><b><bdi>${name}</bdi></b>: ${text}</li>`)}</ul></div>`}
     <div class="row filters">${field('title', 'Title')}${field('collection', 'Collection', 'collections')}
-      <datalist id="collections">${collections.map((name) => html`<option value=${name} />`)}</datalist></div>
+      <${Names} collections=${collections.value} /></div>
+    <${Sizes} collections=${collections.value} chosen=${query.collection} pick=${(collection) => setTyped({ ...typed, collection })} />
     <${Loaded} data=${page}>${({ data, next_cursor: next }) => html`${data.length > 0 ? table(data) : blank}<p class="row pages">
       ${from && html`<button type="button" class="button" onClick=${() => setCursor()}>Newest</button>`}
       ${next && html`<button type="button" class="button" onClick=${() => setCursor({ filter, next })}>Older</button>`}</p>`}<//>`;

@@ -1,5 +1,6 @@
-// Quarantine review: a person releases or confirms what a job has quarantined. `#/quarantine/JOB/DOCUMENT` is one document.
+// Quarantine review: a person decides on stored passages, and on the documents of a job. `#/quarantine/JOB/DOCUMENT` is one document.
 import { call, inUnits, may } from '../api.js';
+import { StoredPassages } from '../documents/releases.js';
 import { List, Pager, Unread, quiet, state, useFileNames, useRoute, write } from '../lists.js';
 import { Bar, Blank, Choice, Command, Head, Loaded, attempt, html, means, n, soft, useData, when } from '../parts.js';
 import { useState } from '../vendor.js';
@@ -23,9 +24,11 @@ const JOBS = [
 /** @param {{ rest: string[] }} props */
 export default function Quarantine({ rest: [id, first] }) {
   if (id) return html`<${Review} id=${id} first=${first} />`;
-  return html`<${Head} title="Quarantine" text="Release the quarantined documents of a job that are harmless, and confirm the dangerous ones." />
+  return html`<${Head} title="Quarantine" text="Release the stored passages and the documents of jobs that a scan has marked, if they are harmless." />
+    ${may('documents:read') && html`<${StoredPassages} />`}
+    <section class="part"><h2>Jobs</h2>
     <${List} route="jobs" query=${{ limit: 10 }} columns=${JOBS} blank=${html`<${Blank} title="No jobs yet">
-      <p>A job quarantines the documents with a risk of 70 or more.</p><${Command} text="skep job submit *.md --wait" /><//>`} />`;
+      <p>A job quarantines the documents with a risk of 70 or more.</p><${Command} text="skep job submit *.md --wait" /><//>`} /></section>`;
 }
 
 /** @type {(pending: number, all: number) => unknown} */

@@ -1,44 +1,71 @@
-// Search in the documents of a tenant. Kind, query and collection are in the address, so a search can be linked.
+// Search in the documents of a tenant. All fields are in the address, so a search can be linked.
 import { call, inUnits, may, session } from '../api.js';
-import { Answer, placeOf } from '../documents/answer.js';
-import { locationOf } from '../documents/original.js';
-import { marked } from '../documents/text.js';
-import { Blank, Choice, Head, Loaded, html, some, useData } from '../parts.js';
+import { Answer } from '../documents/answer.js';
+import { Names, useCollections } from '../documents/collections.js';
+import { Corrections, Passage, placeOf, searchOf } from '../documents/hits.js';
+import { Blank, Choice, Head, Loaded, Wrong, html, some, useData } from '../parts.js';
 import { useState } from '../vendor.js';
 
 const KINDS = {
-  words: { name: 'Words', hint: 'word "a phrase" prefix* fuzzy~1 this OR that -without', Results: Words },
   passages: { name: 'Passages', hint: 'Describe what you look for', Results: Passages },
+  words: { name: 'Exact words', hint: 'word "a phrase" prefix* fuzzy~1 this OR that -without', Results: Words },
   answer: { name: 'Answer', hint: 'Ask a question', Results: Answer },
 };
 const CONTEXT_CHARACTERS = 90;
-/** The server compares stems; the first letters of a word stand in for them here. */
-const STEM_LETTERS = 5;
-const FILLERS = /^(?:the|and|for|are|was|what|when|who|how|does|with|that|this|from|which)$/u;
+const FILTER_EXAMPLE = '{"year": {"$gte": 2025}}';
 
-export default function Search({ rest: [asked, query = '', collection = ''] }) {
-  const kind = Object.hasOwn(KINDS, asked) ? asked : 'words';
-  const [typed, setTyped] = useState(query);
-  const [within, setWithin] = useState(collection);
+export default function Search({ rest: [asked, query = '', collection = '', filter = '', facet = '', only = ''] }) {
+  const kind = Object.hasOwn(KINDS, asked) ? asked : 'passages';
+  const shown = { kind, query, collection, filter, facet, only };
+  const [typed, setTyped] = useState(shown);
   const indexes = useData((abort) => call('indexes', { abort }), [], 5_000);
-  const go = (to) => {
-    location.hash = `#/search/${to}/${[typed, within].map((text) => encodeURIComponent(text.trim())).join('/')}`;
+  const collections = useCollections();
+  const go = (changed) => {
+    location.hash = searchOf({ ...typed, ...changed });
   };
   const submit = (event) => {
     event.preventDefault();
-    go(kind);
+    go();
   };
+  const bound = (name) => ({ value: typed[name], onInput: (event) => setTyped({ ...typed, [name]: event.target.value }) });
+  const scope = { collection: collection || undefined, filter: filter ? objectOf(filter) : undefined, document_ids: only ? [only] : undefined };
+  const narrow = (value) => go({ ...shown, filter: JSON.stringify(narrowed(scope.filter, facet, value)) });
   // An answer may store a conversation, so an operator who only reads cannot ask for one.
   const kinds = Object.entries(KINDS).filter(([key]) => key !== 'answer' || !session.value.operator || may('documents:write'));
   return html`<${Head} title="Search" text=${indexes.value ? progress(indexes.value.data) : '\u00A0'} />
-    <form class="row filters" onSubmit=${submit}>
-      <${Choice} label="Kind of search" options=${kinds.map(([key, { name }]) => [key, name])} value=${kind} pick=${go} />
-      <input class="field query" type="search" aria-label="Query" dir="auto" placeholder=${KINDS[kind].hint} value=${typed}
-        onInput=${(event) => setTyped(event.target.value)} />
-      <input class="field within" aria-label="Collection" placeholder="Any collection" value=${within}
-        onInput=${(event) => setWithin(event.target.value)} />
-      <button type="submit" class="button main">${kind === 'answer' ? 'Ask' : 'Search'}</button></form>
-    ${query && html`<div class="found"><${KINDS[kind].Results} query=${query} collection=${collection || undefined} /></div>`}`;
+    <form class="search" onSubmit=${submit}><div class="row filters">
+        <${Choice} label="Kind of search" options=${kinds.map(([key, { name }]) => [key, name])} value=${kind} pick=${(to) => go({ kind: to })} />
+        <input class="field query" type="search" aria-label="Query" dir="auto" placeholder=${KINDS[kind].hint} ...${bound('query')} />
+        <button type="submit" class="button main">${kind === 'answer' ? 'Ask' : 'Search'}</button></div>
+      <div class="row filters"><input class="field within" aria-label="Collection" placeholder="Any collection" list="collections" ...${bound('collection')} />
+        <input class="field query" aria-label="Filter" placeholder="Filter, such as ${FILTER_EXAMPLE}" spellcheck=${false} ...${bound('filter')} />
+        ${kind === 'passages' && html`<input class="field within" aria-label="Count by field" placeholder="Count by field" ...${bound('facet')} />`}</div>
+      <${Names} collections=${collections.value} /></form>
+    ${only && html`<${Only} id=${only} widen=${() => go({ only: '' })} />`}
+    ${scope.filter === null
+      ? html`<${Wrong} problem=${{ message: `The filter must be a JSON object, such as ${FILTER_EXAMPLE}.` }} />`
+      : query && html`<div class="found"><${KINDS[kind].Results} query=${query} scope=${scope} facet=${facet} narrow=${narrow} /></div>`}`;
+}
+
+/** Null if the text is no JSON object. */
+function objectOf(text) {
+  try {
+    return text.trimStart().startsWith('{') ? JSON.parse(text) : null;
+  } catch {
+    return null;
+  }
+}
+
+/** An earlier condition on the same field stays, because a field may hold a list. */
+function narrowed(filter = {}, field, value) {
+  const hasOther = Object.hasOwn(filter, field) && filter[field] !== value;
+  return hasOther ? { $and: [filter], [field]: value } : { ...filter, [field]: value };
+}
+
+function Only({ id, widen }) {
+  const stored = useData((abort) => call('storedDocument', { abort, path: { id } })).value;
+  return html`<p class="row remarks"><span>Only in <a href=${`#/documents/${id}`}><bdi>${stored?.title || id}</bdi></a></span>
+    <button type="button" class="link" onClick=${widen}>Use all documents</button></p>`;
 }
 
 function progress(indexes) {
@@ -49,13 +76,16 @@ function progress(indexes) {
   return `${all}, ${ways}${waiting(vectors, 'vectors')}${waiting(verdicts, 'their scan')}`;
 }
 
-const nothing = () => html`<${Blank} title="Nothing found"><p>Try fewer or other words.</p><//>`;
+const nothing = (notice) => html`<${Blank} title="Nothing found"><p>${notice?.detail ?? 'Try fewer or other words.'}</p><//>`;
 
-function Words({ query, collection }) {
+const Pages = ({ cursor, next, turn }) => html`<p class="row pages">${cursor && html`<button type="button" class="button" onClick=${() => turn()}>First hits</button>`}
+  ${next && html`<button type="button" class="button" onClick=${() => turn(next)}>More hits</button>`}</p>`;
+
+function Words({ query, scope }) {
   const [cursor, setCursor] = useState();
   const found = useData(
     async (abort) => {
-      const asked = { q: query, syntax: 'boolean', collection, cursor, limit: 30, buffer: CONTEXT_CHARACTERS };
+      const asked = { q: query, syntax: 'boolean', ...scope, filter: JSON.stringify(scope.filter), cursor, limit: 30, buffer: CONTEXT_CHARACTERS };
       const { data, next_cursor: next } = await call('findWords', { abort, query: asked });
       const ids = [...new Set(data.map((hit) => hit.document_id))];
       const stored = await Promise.all(ids.map((id) => call('storedDocument', { abort, path: { id } })));
@@ -76,20 +106,20 @@ function Words({ query, collection }) {
   return html`<${Loaded} data=${found}>${({ documents, next }) => html`${documents.length === 0 && nothing()}${documents.map(
     ({ id, title, collection: name, hits }) => html`<article><div class="row"><h2><a href=${placeOf(hits[0])}>${title || id}</a></h2>
       <span class="small quiet">${some(hits.length, 'hit')}${name && ` in ${name}`}</span></div><ul>${hits.map(line)}</ul></article>`,
-  )}<p class="row pages">${cursor && html`<button type="button" class="button" onClick=${() => setCursor()}>First hits</button>`}
-    ${next && html`<button type="button" class="button" onClick=${() => setCursor(next)}>More hits</button>`}</p>`}<//>`;
+  )}<${Pages} cursor=${cursor} next=${next} turn=${setCursor} />`}<//>`;
 }
 
-function Passages({ query, collection }) {
-  const found = useData((abort) => call('findPassages', { abort, body: { query, collection } }));
-  const wordsOf = (text) => [...new Intl.Segmenter('en', { granularity: 'word' }).segment(text)].filter((word) => word.isWordLike);
-  const stem = ({ segment }) => segment.toLowerCase().replace(/(?<=...)s$/u, '').slice(0, STEM_LETTERS);
-  const wanted = new Set(wordsOf(query).filter(({ segment }) => !/^[a-z]{1,2}$/iu.test(segment) && !FILLERS.test(segment.toLowerCase())).map(stem));
-  const marksOf = (text) =>
-    wordsOf(text).filter((word) => wanted.has(stem(word))).map(({ index, segment }) => ({ tag: 'mark', start: index, end: index + segment.length }));
-  const passage = (hit) => html`<article class=${hit.quarantined ? 'quarantined' : ''}><div class="row">
-      <h2><a href=${placeOf(hit)}>${hit.title || hit.document_id}</a></h2><span class="small quiet">version ${hit.version}${locationOf(hit) && html`, <bdi>${locationOf(hit)}</bdi>`}</span>
-      ${hit.quarantined && html`<span class="tag bad">quarantined</span><span class="small bad">A scan finds an attack here, so answers leave it out.</span>`}</div>
-    <p class="passage" dir="auto">${marked(hit.text, marksOf(hit.text), { start: 0, end: hit.text.length })}</p></article>`;
-  return html`<${Loaded} data=${found}>${({ data }) => (data.length > 0 ? data.map(passage) : nothing())}<//>`;
+function Passages({ query, scope, facet, narrow }) {
+  const [cursor, setCursor] = useState();
+  const found = useData((abort) => call('findPassages', { abort, body: { query, ...scope, facets: facet ? [facet] : undefined, cursor } }), [cursor]);
+  return html`<${Loaded} data=${found}>${({ data, corrections, notice, facets = {}, next_cursor: next }) => html`<${Corrections} corrections=${corrections} />
+    ${data.length === 0 ? nothing(notice) : html`${notice && html`<p class="remarks" role="status">${notice.detail}</p>`}
+      ${facet && html`<${Counts} field=${facet} counts=${Object.values(facets).flat()} narrow=${narrow} />`}
+      ${data.map((hit) => html`<${Passage} hit=${hit} />`)}`}
+    <${Pages} cursor=${cursor} next=${next} turn=${setCursor} />`}<//>`;
 }
+
+const Counts = ({ field, counts, narrow }) => html`<div class="row counts" role="group" aria-label="Values of ${field}">
+  ${counts.length === 0 && html`<span class="quiet">No hit has a value in the field <q>${field}</q>.</span>`}
+  ${counts.map(({ value, documents }) => html`<button type="button" class="button" onClick=${() => narrow(value)}>
+    <bdi>${value && typeof value === 'string' ? value : JSON.stringify(value)}</bdi> <span class="small quiet">${some(documents, 'document')}</span></button>`)}</div>`;

@@ -17,20 +17,33 @@ pub struct DocumentCollection {
     /// The audit records each read of its documents.
     #[serde(default)]
     pub audit_reads: bool,
+    /// Searches and answers withhold nothing of its documents.
+    #[serde(default)]
+    pub trusted: bool,
     #[serde(flatten)]
     pub versioned: Versioned,
+}
+
+/// The size of a collection, as far as its documents exist for the caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CollectionSize {
+    pub name: String,
+    pub documents: usize,
+    /// The bytes of their current texts.
+    pub bytes: u64,
 }
 
 impl Resource for Policy {
     type Shown = DocumentCollection;
 
     fn show(self, versioned: Versioned) -> DocumentCollection {
-        let Self { name, retention_days, legal_hold, audit_reads } = self;
+        let Self { name, retention_days, legal_hold, audit_reads, trusted } = self;
         DocumentCollection {
             name: name.to_string(),
             retention_days,
             legal_hold,
             audit_reads,
+            trusted,
             versioned,
         }
     }

@@ -1,8 +1,9 @@
-//! Client calls for the retention and the legal hold of collections of documents.
+//! Client calls for collections of documents: their sizes, their rules, and moves between them.
 
-pub use api::collections::DocumentCollection;
+pub use api::collections::{CollectionSize, DocumentCollection};
 use serde::Serialize;
 
+use crate::documents::StoredDocument;
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
 
 /// A change of the rules of a collection. `None` keeps a value.
@@ -37,6 +38,36 @@ impl Client {
     ) -> Result<Answer<DocumentCollection>, ClientError> {
         let call = Call::put(COLLECTIONS).segment(name).json(&rules)?;
         self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// A page of the collections that have documents, by name.
+    pub async fn collection_sizes(
+        &self,
+        cursor: Option<&str>,
+    ) -> Result<Answer<List<CollectionSize>>, ClientError> {
+        self.json(Call::get("/v1/documents/collections").query("cursor", cursor)).await
+    }
+
+    /// Moves a document into a collection, or out of its own.
+    pub async fn move_document(
+        &self,
+        id: &str,
+        collection: Option<&str>,
+    ) -> Result<Answer<StoredDocument>, ClientError> {
+        let call = Call::patch("/v1/documents")
+            .segment(id)
+            .json(&serde_json::json!({"collection": collection}))?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Sets whether answers quote a collection's documents whatever a scan finds in them.
+    pub async fn trust_collection(
+        &self,
+        name: &str,
+        is_on: bool,
+    ) -> Result<Answer<DocumentCollection>, ClientError> {
+        let body = serde_json::json!({"trusted": is_on});
+        self.json(Call::put(COLLECTIONS).segment(name).json(&body)?.idempotent()).await
     }
 
     /// Sets whether the audit records the reads of a collection's documents.

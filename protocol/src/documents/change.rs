@@ -1,10 +1,11 @@
 //! The requests that change documents, as the node of a client sends them to the owner. They travel as JSON.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, ExternalId, File, Layout, Remark, Scan, Trail, Unit, UserGrant};
+use super::{Denial, ExternalId, File, Layout, Release, Remark, Scan, Trail, Unit, UserGrant};
 use crate::id::DocumentId;
 use crate::people::Member;
 use crate::records::{RecordId, RecordKey};
@@ -51,6 +52,13 @@ pub enum Change {
     /// A change that the grants of the documents must allow. It is a variant and not a field, so that an older owner
     /// fails and does not ignore the user.
     ByUser(Box<Member>, Box<Change>),
+    /// Changes the released sentences of a document. It makes no version.
+    Release {
+        id: DocumentId,
+        if_version: u64,
+        added: BTreeSet<Release>,
+        removed: BTreeSet<Release>,
+    },
 }
 
 impl Change {
@@ -72,7 +80,10 @@ impl Change {
             Self::Update { update, .. } => {
                 update.text.as_ref().map_or(0, String::len) as u64 + update.origin.bytes()
             }
-            Self::Redline { is_dry_run: true, .. } | Self::Delete { .. } | Self::Share { .. } => 0,
+            Self::Redline { is_dry_run: true, .. }
+            | Self::Delete { .. }
+            | Self::Share { .. }
+            | Self::Release { .. } => 0,
             Self::ByUser(_, change) => change.bytes(),
             Self::Redline { documents, .. } => {
                 let changes = documents.iter().flat_map(|redline| &redline.changes);
@@ -90,6 +101,10 @@ impl Change {
             Place::Range(_) | Place::End => false,
         };
         let is_new = match self {
+            Self::Release { .. }
+            | Self::Update { update: Update { destination: Some(_), .. }, .. } => {
+                return ProtocolRange::SCOPES;
+            }
             Self::Create(all) if all.iter().any(|new| new.origin.needs_blocks()) => {
                 return ProtocolRange::BLOCKS;
             }
@@ -195,8 +210,16 @@ pub struct Update {
     pub text: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<Destination>,
     #[serde(default)]
     pub origin: Origin,
+}
+
+/// The collection into which a document moves, or none.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Destination {
+    pub collection: Option<RecordKey>,
 }
 
 /// Replacements in one document: all or none.

@@ -14,6 +14,9 @@ pub struct Policy {
     /// Reads of its documents are recorded, as those of restricted documents are.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit_reads: bool,
+    /// Searches and answers withhold nothing of its documents.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusted: bool,
 }
 
 impl Policy {

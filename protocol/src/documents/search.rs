@@ -1,19 +1,20 @@
 //! Stored vectors of documents, and searches as the owner of a shard answers them. The answers name texts by their
 //! blobs, which the node of the client reads.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::id_as_text;
-use crate::Digest;
+use super::{Document, Judgement, PassageVerdict, Release, id_as_text};
 use crate::hash::Blake3;
 use crate::id::DocumentId;
 use crate::jobs::Blob;
 use crate::models::ModelId;
 use crate::people::UserId;
 use crate::records::{Collection, RecordId, RecordKey};
+use crate::{Digest, Time};
 
 /// Name in the registry of the model that embeds documents, unless a tenant chooses another.
 pub const DEFAULT_ENCODER: &str = "encoder";
@@ -105,7 +106,7 @@ impl Vectors {
 impl Collection for Vectors {
     const NAME: &'static str = "document_vectors";
     const IS_PERSONAL: bool = true;
-    const RECORDS_MAX: u64 = 2 * super::Document::RECORDS_MAX;
+    const RECORDS_MAX: u64 = 2 * Document::RECORDS_MAX;
 
     fn key(&self) -> RecordKey {
         Self::record(self.document, self.generation).key
@@ -116,58 +117,7 @@ impl Collection for Vectors {
     }
 }
 
-/// The verdicts of a detector on the passages and the title of a document.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Verdicts {
-    #[serde(with = "id_as_text")]
-    pub document: DocumentId,
-    /// The hash of the detector and of the rules.
-    pub detector: u64,
-    /// The hash of the text and the title for which they were computed.
-    pub content: u64,
-    /// The bytes of the attacks. An attack in the title covers the whole text.
-    pub attacks: Vec<Range<u32>>,
-    /// The verdict of each passage by the hash of its text, so that an edit costs only the changed ones.
-    pub passages: JudgedPassages,
-    pub is_complete: bool,
-}
-
-/// A short list stands in the record, and a long one in a blob with the format of vectors.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum JudgedPassages {
-    List(Vec<(u64, bool)>),
-    Blob(Blob),
-}
-
-impl Verdicts {
-    #[must_use]
-    pub fn record(document: DocumentId) -> RecordId {
-        RecordId::of::<Self>(RecordKey::of_id(document))
-    }
-
-    /// Whether these bytes touch an attack.
-    #[must_use]
-    pub fn has_attack_in(&self, bytes: &Range<u32>) -> bool {
-        self.attacks.iter().any(|attack| attack.start < bytes.end && bytes.start < attack.end)
-    }
-}
-
-impl Collection for Verdicts {
-    const NAME: &'static str = "document_verdicts";
-    const IS_PERSONAL: bool = true;
-    const RECORDS_MAX: u64 = super::Document::RECORDS_MAX;
-
-    fn key(&self) -> RecordKey {
-        Self::record(self.document).key
-    }
-
-    fn blobs(&self) -> Vec<Blob> {
-        if let JudgedPassages::Blob(blob) = self.passages { vec![blob] } else { Vec::new() }
-    }
-}
-
-/// The hash of a property by which searches filter documents.
+/// The hash of a property of a document. Nodes before protocol 17 send their filters as tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag(u64);
 
@@ -176,8 +126,7 @@ impl Tag {
     /// metadata is one.
     #[must_use]
     pub fn all(collection: Option<&RecordKey>, metadata: Option<&Value>) -> Vec<Self> {
-        let collection = collection.map(|name| Self(Digest::blake3(format!("in {name}")).prefix()));
-        let mut tags = Vec::from_iter(collection);
+        let mut tags = Vec::from_iter(collection.map(Self::of_collection));
         for (name, value) in metadata.and_then(Value::as_object).into_iter().flatten() {
             // The hash is that of the JSON `[name,item]`. A long name is hashed once for all items.
             let mut named = Blake3::default();
@@ -194,6 +143,11 @@ impl Tag {
         tags
     }
 
+    #[must_use]
+    pub fn of_collection(name: &RecordKey) -> Self {
+        Self(Digest::blake3(format!("in {name}")).prefix())
+    }
+
     /// The tag of the restricted documents on which a user has a grant.
     #[must_use]
     pub fn of_user(user: &UserId) -> Self {
@@ -203,7 +157,7 @@ impl Tag {
     /// The tag as a term of an index.
     #[must_use]
     pub fn term(&self) -> String {
-        format!("{:x}", self.0)
+        format!("t{:x}", self.0)
     }
 }
 
@@ -250,6 +204,89 @@ pub enum Request {
     ForUser(UserId, Box<Request>),
     /// A replica has served a search of passages, so the owner stores the verdicts that the documents lack.
     StoreVerdicts,
+    Scoped(Scope, Lookup),
+}
+
+/// The documents in which a search looks: those that meet all of this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    pub collection: Option<RecordKey>,
+    /// JSON that the node of the client has checked.
+    pub filter: Option<String>,
+    pub documents: Option<Vec<DocumentId>>,
+}
+
+impl Scope {
+    #[must_use]
+    pub fn of_collection(collection: Option<RecordKey>) -> Self {
+        Self { collection, ..Self::default() }
+    }
+}
+
+/// What is looked up in a [`Scope`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lookup {
+    Passages(PassageQuery),
+    /// The documents that may match a query, at some ranks.
+    Words {
+        query: String,
+        is_boolean: bool,
+        ranks: Range<usize>,
+    },
+    /// Documents in the order of their ids.
+    List(Part<DocumentId>),
+    /// Collections in the order of their names.
+    Collections(Part<RecordKey>),
+    /// The passages that are not clean, in the order of their documents and first bytes.
+    Marked(Part<(DocumentId, usize)>),
+}
+
+/// The items of a sorted list that follow a position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part<T> {
+    pub after: Option<T>,
+    pub ascending: bool,
+    pub limit: usize,
+}
+
+impl<T: Ord> Part<T> {
+    /// Whether an item follows the position.
+    pub fn follows(&self, item: &T) -> bool {
+        self.after.as_ref().is_none_or(|after| self.order(after, item).is_lt())
+    }
+
+    pub fn order(&self, one: &T, other: &T) -> std::cmp::Ordering {
+        if self.ascending { one.cmp(other) } else { other.cmp(one) }
+    }
+}
+
+/// A page of the best passages for a question.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassageQuery {
+    pub question: String,
+    pub mode: Mode,
+    pub skip: usize,
+    pub limit: usize,
+    pub corrects_typos: bool,
+    pub completes_last_word: bool,
+    /// The fields whose values are counted.
+    pub facets: Vec<String>,
+}
+
+impl PassageQuery {
+    /// The first page, with the defaults.
+    #[must_use]
+    pub fn new(question: String, mode: Mode, limit: usize) -> Self {
+        Self {
+            question,
+            mode,
+            skip: 0,
+            limit,
+            corrects_typos: true,
+            completes_last_word: false,
+            facets: Vec::new(),
+        }
+    }
 }
 
 impl Request {
@@ -293,14 +330,58 @@ pub struct Match {
     pub is_audited: bool,
 }
 
+impl Match {
+    /// The current version of a document that was named, not found.
+    #[must_use]
+    pub fn of(document: &Document) -> Self {
+        let Document { id, version, .. } = *document;
+        Self {
+            id,
+            version,
+            text: document.text.blob,
+            blocks: document.blocks(),
+            score: 1.0,
+            is_audited: false,
+        }
+    }
+}
+
 /// The best passages for a question.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Passages {
     pub passages: Vec<PassageMatch>,
+    pub has_more: bool,
+    /// The forms of the question's words, by which a hit is marked.
+    pub terms: Vec<String>,
+    /// Each unknown word, with the one that was searched for it.
+    pub corrections: Vec<(String, String)>,
+    /// The most frequent values of each field, with the numbers of their documents.
+    pub facets: BTreeMap<String, Vec<(Value, usize)>>,
+    pub gap: Option<Gap>,
     /// The stems of the question, with their inverse document frequencies.
     pub weights: Vec<(String, f32)>,
     /// The encoder, if vectors were compared.
     pub encoder: Option<Encoder>,
+}
+
+/// Why passages are missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Gap {
+    /// The collection has no document that exists for the caller.
+    NoCollection,
+    /// The scope has none.
+    NoDocuments,
+    /// So many documents wait for their verdicts.
+    Unjudged(usize),
+}
+
+/// A page of [`Lookup::List`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Listed {
+    pub documents: Vec<Document>,
+    /// The last document that was read, if more follow.
+    pub last: Option<DocumentId>,
 }
 
 /// A passage that a search has found: its document, its byte range and its scores.
@@ -314,7 +395,20 @@ pub struct PassageMatch {
     pub vector_score: Option<f32>,
     /// The stored verdict on the passage and the title; `None` if they have yet to be judged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub is_attack: Option<bool>,
+    pub verdict: Option<PassageVerdict>,
+    /// The mark of the same passage in the last version that was judged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_verdict: Option<Judgement>,
+    /// The first byte after the passage that a stored verdict may mark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_mark: Option<usize>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub releases: BTreeSet<Release>,
+    /// Nothing of its collection is withheld.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_trusted: bool,
+    #[serde(default)]
+    pub updated_at: Option<Time>,
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Bound::{Excluded, Included};
 
-use protocol::documents::search::{Vectors, Verdicts};
-use protocol::documents::{Document, Version};
+use protocol::documents::search::Vectors;
+use protocol::documents::{Document, Verdicts, Version};
 use protocol::jobs::Job;
 use protocol::records::{Collection as _, RecordId};
 use protocol::{Digest, JobId, Name, TenantId};

@@ -43,6 +43,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/documents/refused" => {
             json!({"files": [{"external_id": "a#.pdf", "reason": "damaged"}]})
         }
+        "POST /v1/documents/{id}/release" => json!({"version": 1, "start": 0, "end": 1}),
         "POST /v1/documents/batch" => json!({"documents": [{"text": "The rent # is due…"}]}),
         "PUT /v1/documents/{id}/access" => {
             json!({"restricted": false, "grants": [{"user": "web", "role": "viewer"}]})

@@ -8,15 +8,15 @@ use super::Source;
 use super::forms::meanings;
 use super::languages::Language;
 use super::wording::Wording;
+use crate::keywords::Keyword;
 use crate::passages::sentences;
 use crate::words::{fold, stems, words};
 
-const STEMS_MAX: usize = 64;
 /// Words that negate a sentence. English contractions are found by their "n't".
 const NEGATIONS: &str = "not no never cannot none nothing nobody neither nor without \
     nicht nie kein keine keinen keiner ohne";
 /// Verbs that follow the subject of "which" or "what", or open a question for yes or no.
-const AUXILIARIES: &str =
+pub(super) const AUXILIARIES: &str =
     "is are was were do does did has have had can could may must should will would";
 
 /// The kinds of values that a sentence can be checked for.
@@ -123,8 +123,7 @@ impl Question {
 /// The distinct stems by which passages are ranked for a question.
 #[must_use]
 pub fn terms(question: &str) -> Vec<String> {
-    let mut seen = HashSet::new();
-    stems(question).filter(|stem| seen.insert(stem.clone())).take(STEMS_MAX).collect()
+    Keyword::all(question).into_iter().map(|keyword| keyword.stem).collect()
 }
 
 /// The latest question of a conversation that can be understood without the earlier ones. A question that only changes

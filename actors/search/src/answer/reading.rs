@@ -97,6 +97,12 @@ impl<'a> Reading<'a> {
         best.filter(|best| best.by_words >= 0.0).map(|best| best.source)
     }
 
+    /// Whether a source lacks a name or a number of the question.
+    #[must_use]
+    pub fn lacks_name(&self, source: usize) -> bool {
+        self.sentences.iter().any(|it| it.source == source && it.lacks_name)
+    }
+
     /// The sentences of a source that an answer may quote, the best by their words first.
     #[must_use]
     pub fn sentences_of(&self, source: usize) -> Vec<Range<usize>> {

@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 use levenshtein_automata::{DFA, Distance, LevenshteinAutomatonBuilder, SINK_STATE};
 use tantivy_fst::Automaton;
 
+use crate::query::Pattern;
+
 /// For one and for two errors. A swap of neighbours is one.
 static BUILDERS: LazyLock<[LevenshteinAutomatonBuilder; 2]> =
     LazyLock::new(|| [1, 2].map(|errors| LevenshteinAutomatonBuilder::new(errors, true)));
@@ -17,11 +19,11 @@ pub(super) struct Near<'a> {
 }
 
 impl<'a> Near<'a> {
-    pub(super) fn new(prefix: &'a str, word: &[char], errors: usize) -> Self {
-        Self {
-            prefix: prefix.as_bytes(),
-            word: BUILDERS[errors - 1].build_dfa(&String::from_iter(word)),
-        }
+    /// `None` unless the pattern allows errors.
+    pub(super) fn of(prefix: &'a str, pattern: &Pattern) -> Option<Self> {
+        let Pattern::Fuzzy(word, errors) = pattern else { return None };
+        let word = BUILDERS[errors - 1].build_dfa(&String::from_iter(word));
+        Some(Self { prefix: prefix.as_bytes(), word })
     }
 }
 

@@ -11,15 +11,19 @@ use rustc_hash::FxHashSet;
 use super::bm25::Bm25;
 use super::store::Stored;
 use super::{Error, Level, Posting, Visible};
+use crate::keywords::Keyword;
 use crate::query::Pattern;
 use crate::vectors::Filter;
-use crate::{IsLate, Passage, best};
+use crate::{IsLate, Keys, Passage, best};
 
 /// The passages whose scores a search needs.
 pub(crate) struct Scored<'a> {
     /// The number of the best ones that the filter allows.
     pub(crate) best: usize,
     pub(crate) filter: Filter<'a>,
+    /// The filter allows no other texts.
+    pub(crate) within: Option<&'a Keys>,
+    pub(crate) lists_texts: bool,
     /// These are wanted whatever their score.
     pub(crate) named: &'a FxHashSet<Passage>,
 }
@@ -32,6 +36,8 @@ pub(crate) struct Scores {
     pub(crate) named: HashMap<Passage, f32>,
     /// The inverse document frequency of each stem.
     pub(crate) weights: Vec<f32>,
+    /// All allowed texts with a keyword, if they are to be listed.
+    pub(crate) texts: Keys,
 }
 
 /// Keeps the wanted passages of those that it is shown.
@@ -40,65 +46,100 @@ struct Collector<'a> {
     best: Vec<(Passage, f32)>,
     /// No passage with a lower score is among the best.
     threshold: f32,
+    texts: Keys,
     named: HashMap<Passage, f32>,
 }
 
 impl Visible<'_> {
     pub(crate) fn score_passages(
         &self,
-        stems: &[String],
+        keywords: &[Keyword],
         wanted: Scored<'_>,
         is_late: IsLate<'_>,
     ) -> Result<Option<Scores>, Error> {
         let index = self.index;
-        let left_out = index.recent.keys().chain(self.hidden).copied().collect();
-        let mut stored = Stored::new(&index.store, &index.tenant, left_out);
+        let mut stored = Stored::new(&index.store, &index.tenant, self.left_out());
         let mut recent = HashMap::<Passage, f32>::new();
         let mut terms = Vec::new();
-        for stem in stems {
+        for Keyword { forms, .. } in keywords {
             if is_late() {
                 return Ok(None);
             }
-            let mut postings = index.recent_postings(Level::Passage, &Pattern::Word(stem.clone()));
-            postings.retain(|posting| !self.hidden.contains(&posting.unit.key));
-            let passages = stored.add_stem(stem)? + postings.len();
+            let postings = self.recent_passages(forms);
+            let passages = stored.add_keyword(forms)? + postings.len();
             let bm25 = Bm25::new(self.total[Level::Passage as usize], passages);
             for Posting { unit, count, length } in postings {
                 *recent.entry(unit).or_default() += bm25.score(count, length);
             }
             terms.push(bm25);
         }
-        let mut collector =
-            Collector { wanted, best: Vec::new(), threshold: 0.0, named: HashMap::new() };
+        let mut collector = Collector {
+            wanted,
+            best: Vec::new(),
+            threshold: 0.0,
+            texts: Keys::default(),
+            named: HashMap::new(),
+        };
         for (passage, score) in recent {
             collector.add(passage, score);
         }
-        let is_complete = stored.score(&terms, is_late, |score, passage| {
-            if collector.may_want(score)
-                && let Some(passage) = passage()
-            {
-                collector.add(passage, score);
-            }
-        });
+        let is_complete =
+            stored.score(&terms, collector.wanted.within, is_late, |score, passage| {
+                if collector.may_want(score)
+                    && let Some(passage) = passage()
+                {
+                    collector.add(passage, score);
+                }
+            })?;
         Ok(is_complete.then(|| Scores {
             best: best(collector.best, collector.wanted.best),
             named: collector.named,
             weights: terms.iter().map(|term| term.weight).collect(),
+            texts: collector.texts,
         }))
+    }
+
+    /// The texts whose stored passages do not count.
+    pub(super) fn left_out(&self) -> Keys {
+        self.index.recent.keys().chain(self.hidden).copied().collect()
+    }
+
+    /// The uncommitted passages with a keyword, each with the count of its most frequent term, as in the store.
+    pub(super) fn recent_passages(&self, forms: &[Pattern]) -> Vec<Posting> {
+        let mut postings = Vec::new();
+        for (&key, text) in self.index.recent.iter().filter(|(key, _)| !self.hidden.contains(key)) {
+            let units = text.iter().flat_map(|text| text.0.iter());
+            for own in units.filter(|unit| unit.level == Level::Passage) {
+                if !forms.iter().any(|form| own.terms.contains(form.beginning())) {
+                    continue;
+                }
+                let is_form = |term: &&str| forms.iter().any(|form| form.matches(term));
+                let mut found = Vec::from_iter(own.terms.split_terminator(' ').filter(is_form));
+                found.sort_unstable();
+                let most = found.chunk_by(|a, b| a == b).map(|same| same.len() as u32).max();
+                let unit = Passage { key, start: own.bytes.start, end: own.bytes.end };
+                postings.extend(most.map(|count| Posting { unit, count, length: own.length }));
+            }
+        }
+        postings
     }
 }
 
 impl Collector<'_> {
     fn may_want(&self, score: f32) -> bool {
-        score >= self.threshold || !self.wanted.named.is_empty()
+        score >= self.threshold || !self.wanted.named.is_empty() || self.wanted.lists_texts
     }
 
     fn add(&mut self, passage: Passage, score: f32) {
-        let Scored { best: count, filter, named } = self.wanted;
+        let Scored { best: count, filter, named, lists_texts, .. } = self.wanted;
         if named.contains(&passage) {
             self.named.insert(passage, score);
         }
-        if score < self.threshold || filter.is_some_and(|allows| !allows(passage.key)) {
+        let is_allowed = || filter.is_none_or(|allows| allows(passage.key));
+        if lists_texts && is_allowed() {
+            self.texts.insert(passage.key);
+        }
+        if score < self.threshold || !is_allowed() {
             return;
         }
         self.best.push((passage, score));

@@ -26,8 +26,10 @@ use super::{Changes, FORMAT, Level, Posting};
 use crate::Key;
 use crate::query::Pattern;
 
+mod cursor;
 mod passages;
 mod rewrite;
+mod sets;
 
 pub(super) use passages::Stored;
 pub use rewrite::{OldFiles, Outdated};
@@ -173,6 +175,20 @@ impl Store {
         self.read(TERMS, &prefix(tenant, level), pattern)
     }
 
+    /// The words of whole texts that match a pattern, also those of deleted texts.
+    pub(super) fn words(&self, tenant: &str, pattern: &Pattern) -> Result<BTreeSet<String>, Error> {
+        let prefix = prefix(tenant, Level::Text);
+        let near = Near::of(&prefix, pattern);
+        let mut found = BTreeSet::new();
+        for segment in self.segments().iter() {
+            let terms = segment.reader.inverted_index(TERMS)?;
+            each_match(&terms, &prefix, pattern, near.as_ref(), |term, _| {
+                found.insert(String::from_utf8_lossy(&term[prefix.len()..]).into_owned());
+            })?;
+        }
+        Ok(found)
+    }
+
     /// The texts that have two or more words in a row.
     pub(super) fn phrase(&self, tenant: &str, words: &[Pattern]) -> Result<HashSet<Key>, Error> {
         let term = |word: &Pattern| {
@@ -191,10 +207,7 @@ impl Store {
 
     /// One posting for each unit that has a matching term.
     fn read(&self, field: Field, prefix: &str, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
-        let near = match pattern {
-            Pattern::Fuzzy(word, errors) => Some(Near::new(prefix, word, *errors)),
-            Pattern::Word(_) | Pattern::Prefix(_) => None,
-        };
+        let near = Near::of(prefix, pattern);
         let mut found = Vec::new();
         for segment @ Segment { reader, columns: [.., lengths] } in self.segments().iter() {
             let (terms, mut counts) = (reader.inverted_index(field)?, Vec::new());
@@ -249,9 +262,13 @@ fn prefix(tenant: &str, level: Level) -> String {
     format!("{tenant}/{}", level as u8)
 }
 
+fn text_name(tenant: &str, key: Key) -> String {
+    format!("{tenant}/{key:x}")
+}
+
 fn write(writer: &IndexWriter, tenant: &str, changes: &Changes) -> Result<(), Error> {
     for (&key, text) in changes {
-        let name = format!("{tenant}/{key:x}");
+        let name = text_name(tenant, key);
         writer.delete_term(Term::from_field_text(TEXT, &name));
         for unit in text.iter().flat_map(|text| text.0.iter()) {
             let set = prefix(tenant, unit.level);
@@ -273,16 +290,33 @@ fn matches(
     pattern: &Pattern,
     near: Option<&Near<'_>>,
 ) -> Result<Vec<TermInfo>, Error> {
+    let mut found = Vec::new();
+    each_match(index, prefix, pattern, near, |_, term| found.push(term.clone()))?;
+    Ok(found)
+}
+
+fn each_match(
+    index: &InvertedIndexReader,
+    prefix: &str,
+    pattern: &Pattern,
+    near: Option<&Near<'_>>,
+    mut visit: impl FnMut(&[u8], &TermInfo),
+) -> Result<(), Error> {
+    let first = [prefix, pattern.beginning()].concat().into_bytes();
     if let Some(near) = near {
         let mut terms = index.terms().search(near).into_stream()?;
-        return Ok(std::iter::from_fn(|| Some(terms.next()?.1.clone())).collect());
+        while terms.advance() {
+            visit(terms.key(), terms.value());
+        }
+    } else if pattern.word().is_none() {
+        // No UTF-8 has the byte 0xFF.
+        let end = [&first[..], &[0xFF]].concat();
+        let mut terms = index.terms().range().ge(first).lt(end).into_stream()?;
+        while terms.advance() {
+            visit(terms.key(), terms.value());
+        }
+    } else if let Some(term) = index.terms().get(&first)? {
+        visit(&first, &term);
     }
-    let first = [prefix, pattern.beginning()].concat().into_bytes();
-    if pattern.word().is_some() {
-        return Ok(index.terms().get(first)?.into_iter().collect());
-    }
-    // No UTF-8 has the byte 0xFF.
-    let end = [&first[..], &[0xFF]].concat();
-    let mut terms = index.terms().range().ge(first).lt(end).into_stream()?;
-    Ok(std::iter::from_fn(|| Some(terms.next()?.1.clone())).collect())
+    Ok(())
 }

@@ -6,17 +6,21 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use search::answer::terms;
 use search::best;
+use search::filter::Condition;
+use search::keywords::Keyword;
 use search::passages::{PASSAGE_BYTES_MAX, passages, sentences};
 use search::query::{BadQuery, Query, Syntax};
-use search::ranking::{DEPTH, Ranking, rank};
+use search::ranking::{DEPTH, Page, Ranking, rank};
 use search::rows::{BLOCK_ROWS, RowIndex};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, cosine, quantise};
 
 mod answers;
 mod claims;
+mod conflicts;
+mod filters;
+mod forgiving;
 mod quotes;
 mod ranking;
 mod reading;
@@ -35,8 +39,10 @@ fn commit(store: &Store, tenant: &str, index: &mut TextIndex) {
 
 /// The passages of an index that are best by their words.
 fn by_words(index: &TextIndex, question: &str) -> Ranking {
-    let stems = terms(question);
-    rank(&index.without(&HashSet::new()), &stems, None, None, DEPTH, &|| false).unwrap().unwrap()
+    let stems = Keyword::all(question);
+    rank(&index.without(&HashSet::new()), &stems, None, Page::first(DEPTH), &|| false)
+        .unwrap()
+        .unwrap()
 }
 
 #[test]
@@ -230,32 +236,16 @@ fn a_search_of_changing_rows_skips_most_of_them_and_no_match() {
 }
 
 #[test]
-fn sets_with_all_terms_are_found_before_and_after_a_commit() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
-    let mut index = TextIndex::open(store, "sets".to_owned()).unwrap();
-    let owned = |terms: &str| terms.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    for (key, terms) in [(1, "a b c"), (2, "a b"), (3, "a c"), (4, "a c d")] {
-        index.insert(key, Analysed::of_terms(owned(terms).into_iter()));
-    }
-    let find = |index: &TextIndex| index.with_all(&owned("c a c"), &|| false).unwrap().unwrap();
-    assert_eq!(find(&index), [1, 3, 4].into());
-    index.commit().unwrap();
-    index.remove(4);
-    assert_eq!(find(&index), [1, 3].into());
-}
-
-#[test]
 fn a_late_search_ends_without_a_result() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
     let index = TextIndex::open(store, "late".to_owned()).unwrap();
     let query = Query::parse("rent due").unwrap();
-    let stems = terms("rent due");
+    let stems = Keyword::all("rent due");
     assert_eq!(index.find(&query, &|| true).unwrap(), None);
-    let ranked = rank(&index.without(&HashSet::new()), &stems, None, None, 1, &|| true);
+    let ranked = rank(&index.without(&HashSet::new()), &stems, None, Page::first(1), &|| true);
     assert_eq!(ranked.unwrap(), None);
-    assert_eq!(index.with_all(&stems, &|| true).unwrap(), None);
+    assert_eq!(index.sets_with(Condition::Term("rent".to_owned()), &|| true).unwrap(), None);
     let has_begun = std::cell::Cell::new(false);
     assert_eq!(query.occurrences(&"rent ".repeat(10_000), 1, &|| has_begun.replace(true)), None);
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use search::answer::terms;
 use search::best;
-use search::ranking::rank;
+use search::keywords::Keyword;
+use search::ranking::{Page, rank};
 use search::text::{Analysed, Store, TextIndex};
 use search::vectors::{VectorIndex, quantise};
 
 const WORDS: [&str; 6] = ["rent", "fee", "term", "roof", "door", "key"];
 
-fn open(dir: &tempfile::TempDir) -> TextIndex {
+pub(crate) fn open(dir: &tempfile::TempDir) -> TextIndex {
     let store = Store::open(dir.path(), encryption::Keyring::random()).unwrap();
     TextIndex::open(Arc::new(store), "a".to_owned()).unwrap()
 }
@@ -61,9 +61,21 @@ fn the_best_passages_are_those_of_an_exhaustive_search() {
     texts.retain(|key, _| !hidden.contains(key));
     let allows = |key: u64| key.is_multiple_of(2);
     for question in [&["rent"][..], &["key", "rent", "none"], &WORDS] {
-        let stems = terms(&question.join(" "));
-        let found = rank(&index.without(&hidden), &stems, None, Some(&allows), 30, &|| false);
+        let stems = Keyword::all(&question.join(" "));
+        let found = rank(
+            &index.without(&hidden),
+            &stems,
+            None,
+            Page { filter: Some(&allows), ..Page::first(30) },
+            &|| false,
+        );
         let found = found.unwrap().unwrap().hits;
+        let few = search::Keys::from_iter((0..8_000).step_by(401));
+        let [sought, scanned] = [Some(&few), None].map(|within| {
+            let page = Page { filter: Some(&|key| few.contains(&key)), within, ..Page::first(30) };
+            rank(&index.without(&hidden), &stems, None, page, &|| false).unwrap().unwrap()
+        });
+        assert!(sought == scanned && !sought.hits.is_empty(), "{sought:?}");
         let all = scores(&texts, question);
         let expected = best(all.clone().into_iter().filter(|hit| allows(hit.0)).collect(), 30);
         assert_eq!(found.len(), 30);
@@ -89,10 +101,54 @@ fn hybrid_hits_have_the_best_passage_by_words_and_the_scores_of_all_words() {
     }
     index.commit().unwrap();
     let by_vector = Some((&vectors, &[1.0, 0.0][..]));
-    let found =
-        rank(&index.without(&HashSet::new()), &terms("rent"), by_vector, None, 8, &|| false);
+    let found = rank(
+        &index.without(&HashSet::new()),
+        &Keyword::all("rent"),
+        by_vector,
+        Page::first(8),
+        &|| false,
+    );
     let hits = found.unwrap().unwrap().hits;
     let keys: Vec<_> = hits.iter().map(|hit| hit.passage.key).collect();
     assert!(keys.len() == 8 && keys.contains(&0) && keys[0] > 100, "{keys:?}");
     assert!(hits.iter().all(|hit| hit.text.is_some() && hit.vector.is_some()), "{hits:?}");
+}
+
+#[test]
+fn pages_have_each_passage_once_in_all_modes() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut index = open(&dir);
+    let mut vectors = VectorIndex::default();
+    let mut random = StdRng::seed_from_u64(76);
+    for key in 0..400 {
+        let text = format!(
+            "{}{}",
+            ["rent", "rent", "key"][key as usize % 3],
+            " fee".repeat(random.random_range(0..9))
+        );
+        index.insert(key, Analysed::new("", &text));
+        let angle: f32 = random.random_range(0.0..1.5);
+        vectors.insert(key, [(0..text.len() as u32, quantise(&[angle.cos(), angle.sin()]))]);
+    }
+    index.commit().unwrap();
+    let by_vector = Some((&vectors, &[1.0, 0.0][..]));
+    for (question, by_vector, count) in
+        [("rent", None, 267), ("rent", by_vector, 400), ("", by_vector, 400)]
+    {
+        let mut seen = HashSet::new();
+        for skip in (0..count).step_by(17) {
+            let page = Page { skip, ..Page::first(17) };
+            let found = rank(
+                &index.without(&HashSet::new()),
+                &Keyword::all(question),
+                by_vector,
+                page,
+                &|| false,
+            );
+            let found = found.unwrap().unwrap();
+            assert!(found.hits.iter().all(|hit| seen.insert(hit.passage)), "at {skip}");
+            assert_eq!(found.has_more, skip + 17 < count);
+        }
+        assert_eq!(seen.len(), count);
+    }
 }

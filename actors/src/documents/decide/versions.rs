@@ -84,8 +84,8 @@ impl Decider<'_> {
                 title,
                 metadata: value.or(cleared),
                 text: Some(text),
-                external_id: None,
                 origin,
+                ..Update::default()
             };
             return Box::pin(self.update(document, update)).await;
         }
@@ -103,6 +103,7 @@ impl Decider<'_> {
             external_id,
             files: Vec::new(),
             reading: None,
+            releases: Default::default(),
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
         let mut writes = self.next_version(&mut document, None, origin, None)?;
@@ -139,10 +140,12 @@ impl Decider<'_> {
         let old = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?;
         Box::pin(self.reconcile(&document, old.as_deref(), &mut update)).await?;
         document.external_id = update.external_id.or(document.external_id);
+        document.collection = update.destination.map_or(document.collection, |it| it.collection);
         let is_same_content =
             (update.text.is_none() || update.text == old) && update.origin.file.is_none();
-        let has_same_names =
-            document.title == before.title && document.external_id == before.external_id;
+        let has_same_names = document.title == before.title
+            && document.external_id == before.external_id
+            && document.collection == before.collection;
         if is_same_content && is_same_metadata && has_same_names {
             // Other blocks or another account of the same text make no version.
             let Origin { upload, layout, scan, .. } = update.origin;
@@ -170,7 +173,7 @@ impl Decider<'_> {
             (None, None) => self.next_version(&mut document, None, origin, replaced)?,
         };
         if let Some(record) =
-            document.external_record().filter(|_| document.external_id != before.external_id)
+            document.external_record().filter(|own| Some(own) != before.external_record().as_ref())
         {
             writes.extend(before.external_record().map(Write::Delete));
             writes.push(Write::put(&ExternalId { key: record.key, document: document.id })?);

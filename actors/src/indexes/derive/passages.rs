@@ -5,8 +5,8 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use protocol::Digest;
-use protocol::documents::Document;
-use protocol::documents::search::{JudgedPassages, Vectors, Verdicts, passages_digest};
+use protocol::documents::search::{Vectors, passages_digest};
+use protocol::documents::{Document, JudgedPassages, Verdicts};
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use raft::Group;
@@ -16,13 +16,11 @@ use structure::Structure;
 use tokio::task::spawn_blocking;
 
 use crate::indexes::corpus::{Corpus, Target, key_of};
-use crate::indexes::vector_file::{self, Row};
+use crate::indexes::vector_file::{self, Row, TITLE};
 use crate::indexes::{IndexError, Indexes, stored_blocks, unless_lost};
 
 /// The vectors of a document are one blob. Passages beyond this size are found by their words only.
 const FILE_BYTES_MAX: usize = 30 << 20;
-/// The place of a title: its verdict holds for the whole text.
-const TITLE: Range<u32> = 0..u32::MAX;
 
 /// Results by the hashes of their passages.
 type Results = HashMap<u64, Vec<i8>>;

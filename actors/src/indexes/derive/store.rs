@@ -9,8 +9,8 @@ use base::grant::Grant;
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::Command;
-use protocol::documents::Document;
-use protocol::documents::search::{JudgedPassages, Vectors, Verdicts, passages_digest};
+use protocol::documents::search::{Vectors, passages_digest};
+use protocol::documents::{Document, JudgedPassages, Verdicts};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::records::{Check, RecordId, Transaction, Write};
 use raft::Group;
@@ -95,7 +95,7 @@ impl Indexes {
             }
             Target::Verdicts(detector) => {
                 let passages = match rows.len() {
-                    ..=LISTED_MAX => JudgedPassages::List(
+                    ..=LISTED_MAX if !rows.iter().any(Row::is_attack) => JudgedPassages::List(
                         rows.iter().map(|row| (row.hash, row.is_attack())).collect(),
                     ),
                     _ => JudgedPassages::Blob(put().await?),

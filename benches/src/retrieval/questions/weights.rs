@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use search::answer::{Candidates, Sentence, Source, terms};
+use search::keywords::Keyword;
 use search::outline::{Cursor, Outline};
 use search::passages::passages;
-use search::ranking::rank;
+use search::ranking::{Page, rank};
 use search::text::{Analysed, Store, TextIndex};
 
 use super::{Case, Document, Kind, ManualCase, Part, pages, read, rows};
@@ -164,8 +165,13 @@ impl Examples {
         index.commit()?;
         for labelled in &set.questions {
             let stems = terms(&labelled.question);
-            let ranking =
-                rank(&index.without(&HashSet::new()), &stems, None, None, HITS, &|| false)?;
+            let ranking = rank(
+                &index.without(&HashSet::new()),
+                &Keyword::all(&labelled.question),
+                None,
+                Page::first(HITS),
+                &|| false,
+            )?;
             let ranking = ranking.context("the search was late")?;
             let hits = ranking.hits.iter().map(|hit| hit.passage);
             let hits: Vec<_> = hits.map(|hit| &places[&(hit.key, hit.start as usize)]).collect();

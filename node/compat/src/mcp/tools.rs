@@ -69,8 +69,8 @@ const TOOLS: [Tool; 8] = [
         route: Route::Post("/v1/answers"),
         scope: Scope::DocumentsRead,
         effect: Effect::Remembers,
-        description: "Answers a question from the stored documents, with citations. There are none if the \
-                      documents do not say.",
+        description: "Answers a question from the stored documents, with citations. Without any, `closest` has \
+                      the nearest passages. Pass a `notice` on to the user.",
     },
     Tool {
         name: "extract",

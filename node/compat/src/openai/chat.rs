@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::http::StatusCode;
 use documents::answers::{Ask, PASSAGES_DEFAULT};
 use documents::search::{QUESTION_CHARS_MAX, Search};
-use protocol::documents::search::Tag;
+use protocol::documents::search::Scope;
 use protocol::records::RecordKey;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -128,8 +128,8 @@ pub(super) async fn complete(
         context.note_ignored("/messages/*");
     }
     let prompt_words = words(&question);
-    let tags = Tag::all(chat.collection.as_ref(), None);
-    let ask = Ask { search: Search::hybrid(question, tags, PASSAGES_DEFAULT), conversation: None };
+    let scope = Scope::of_collection(chat.collection.clone());
+    let ask = Ask { search: Search::hybrid(question, scope, PASSAGES_DEFAULT), conversation: None };
     let demand = ask.demand(&caller)?;
     let compute = async |grant| {
         let earlier = chat.earlier_turns();
@@ -185,7 +185,7 @@ impl Chat {
 
     fn completion(&self, answer: CitedAnswer, prompt_words: u64) -> OpenAiCompletion {
         let usage = OpenAiUsage::of(prompt_words, words(&answer.answer));
-        let message = OpenAiMessage { role: "assistant", content: answer.answer };
+        let message = OpenAiMessage { role: "assistant", content: answer.with_warning() };
         OpenAiCompletion {
             id: answer.id,
             object: "chat.completion",

@@ -34,7 +34,8 @@ use web::quoted::Quoted;
 use web::replies::{IdempotentRequest, ReplySlot, Step};
 
 use self::events::AnswerEventData;
-use crate::search::{Retrieved, Search, question, tags};
+use crate::scopes;
+use crate::search::{Purpose, Retrieved, Search, question};
 
 mod completion;
 pub(crate) mod conversations;
@@ -43,6 +44,7 @@ mod extract;
 pub(crate) mod feedback;
 pub mod log;
 mod model;
+mod notices;
 mod outage;
 mod prompt;
 mod write;
@@ -96,10 +98,10 @@ impl FromShape for Request {
                 .about("The subject of flags for the log of questions; the user if absent")
                 .text(1..=SUBJECT_CHARS_MAX)
         });
-        let tags = tags(object);
+        let scope = scopes::of_body(object);
         let search = Search::hybrid(
             object.required("question", question)?,
-            tags,
+            scope,
             limit.unwrap_or(PASSAGES_DEFAULT),
         );
         Some(Self {
@@ -184,7 +186,9 @@ pub struct Draft {
     viewpoint: Viewpoint,
     grant: Grant,
     question: String,
-    /// The question, or the earlier one that it follows up.
+    /// The question without its typing errors.
+    corrected: String,
+    /// The same, or the earlier one that it follows up.
     subject: String,
     /// The turns that the caller still sees.
     earlier: Vec<ConversationTurn>,
@@ -192,7 +196,7 @@ pub struct Draft {
     earlier_quoted: Quoted,
     conversation: Option<RecordKey>,
     is_repeated: bool,
-    /// The question has a `collection` or a `filter`.
+    /// The question is about only some of the documents.
     is_filtered: bool,
     pub found: Retrieved,
     began: Instant,
@@ -212,7 +216,7 @@ impl Ask {
         if !caller.scopes().has(Scope::DocumentsWrite) {
             return Err(Problem::scope_missing(Scope::DocumentsWrite.name()));
         }
-        Ok(Demand { meter, ..storing(self.search.question.len() as u64) })
+        Ok(Demand { meter, ..storing(self.search.query.question.len() as u64) })
     }
 
     #[boxed]
@@ -236,7 +240,7 @@ impl Ask {
         grant: Grant,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Draft), Problem> {
-        let Self { search, conversation } = self;
+        let Self { mut search, conversation } = self;
         let began = Instant::now();
         let asked_at = base::clock::now();
         let id = feedback::new_id(app, caller.tenant, asked_at)?;
@@ -248,14 +252,18 @@ impl Ask {
         let turns = turns.unwrap_or_default();
         let earlier_quoted = conversations::quoted_in(&turns);
         earlier.extend(turns.into_iter().map(Turn::shown));
-        let question = search.question.clone();
-        let is_filtered = !search.tags.is_empty();
+        let question = search.query.question.clone();
+        let is_filtered = search.scope != Default::default();
         let asked = earlier.iter().map(|turn| turn.question.as_str());
         let subject = answer::subject(asked.chain([question.as_str()]));
-        let query = answer::in_context(&question, &subject);
-        let (mut admitted, found) = Search { question: query, with_outlines: true, ..search }
+        search.query.question = answer::in_context(&question, &subject);
+        let (mut admitted, mut found) = Search { purpose: Purpose::Answer, ..search }
             .run_as(Meter::Answers, app, caller, grant, body)
             .await?;
+        let corrections = &mut found.remarks.corrections;
+        corrections.retain(extract::is_slip);
+        let corrected = extract::corrected(&question, corrections);
+        let subject = extract::corrected(&subject, corrections);
         admitted.quoted.0.extend(earlier_quoted.0.iter().cloned());
         let is_repeated = admitted.replayed.is_some();
         // The questions of an operator are not those of the tenant.
@@ -269,6 +277,7 @@ impl Ask {
                 viewpoint,
                 grant,
                 question,
+                corrected,
                 subject,
                 earlier,
                 earlier_quoted,
@@ -333,11 +342,13 @@ impl Draft {
         answer
     }
 
-    /// The documents that an answer cites. A sentence of a language model that has no citation may stem from anything
+    /// The documents that an answer cites or names. A sentence of a language model that has no citation may stem from anything
     /// in its prompt.
     fn quoted_by(&self, answer: &CitedAnswer) -> Quoted {
         if answer.unsupported.is_empty() {
-            return Quoted(answer.citations.iter().map(|it| it.document_id.clone()).collect());
+            let cited = answer.citations.iter().map(|it| &it.document_id);
+            let named = answer.withheld_sources.iter().map(|it| &it.document_id);
+            return Quoted(cited.chain(named).cloned().collect());
         }
         let mut quoted = self.found.documents();
         quoted.0.extend(self.earlier_quoted.0.iter().take(INHERITED_MAX).cloned());

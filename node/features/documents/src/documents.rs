@@ -41,7 +41,6 @@ pub(crate) mod refused;
 mod store;
 mod write;
 
-pub(crate) use fields::collection;
 use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use granted::{Granted, Redliner};
@@ -61,6 +60,7 @@ pub type Named = Result<Segments<(DocumentId,)>, Problem>;
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list::list), Guards::READ)
+        .with(handler!(list::collections), Guards::READ)
         .with(handler!(create), Guards::closed_by(&[Feature::Documents]))
         .with(handler!(get), Guards::READ)
         .with(handler!(patch), Guards::closed_by(&[Feature::Documents]))
@@ -238,7 +238,7 @@ async fn put_text(
     request.commit(change(None).await).await
 }
 
-/// Replace the title, the metadata or the external id of a document
+/// Replace the title, the metadata, the external id or the collection of a document
 #[utoipa::path(patch, path = ONE, tag = "documents", operation_id = "documents_update",
     params(("id" = String, Path, description = "The document"), Conditions),
     responses((status = 200, description = "The new version", body = StoredDocument)))]

@@ -1,8 +1,8 @@
 //! Documents with their versions and redlines, search, and answers.
 
-use protocol::documents::search::{Generations, Vectors, Verdicts};
+use protocol::documents::search::{Generations, Vectors};
 use protocol::documents::{
-    Document, ExternalId, Lineage, PendingScan, Receipt, SourceUpload, Version,
+    Document, ExternalId, Lineage, PendingScan, Receipt, SourceUpload, Verdicts, Version,
 };
 use web::collections::{Erase, Export};
 use web::declaration::Declaration;
@@ -11,6 +11,7 @@ use web::operations::Operations;
 pub mod answers;
 mod documents;
 mod receipts;
+pub mod scopes;
 pub mod search;
 
 use answers::{LanguageModel, conversations, feedback, log};

@@ -1,71 +1,56 @@
 //! `POST /v1/search`: the passages of a tenant's documents that fit a question, by words and by meaning.
 
-use std::cell::OnceCell;
-use std::collections::HashSet;
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
 
-use actors::indexes::{SearchResponse, stored_blocks, unless_lost};
+use actors::indexes::SearchResponse;
 use api::List;
-use api::blocks::Location;
-use api::search::PassageHit;
+use api::search::{Correction, FacetCount, PassageHits, SearchNotice};
 use axum::http::StatusCode;
 use base::grant::Grant;
-use base::shares::{CpuTime, Pool, compute, share_of_cores};
-use protocol::TenantId;
-use protocol::documents::Unit;
-use protocol::documents::search::{
-    self as owner, DEFAULT_ENCODER, Encoder, Match, Mode, PassageMatch, Passages, Tag,
-};
-use protocol::id::DocumentId;
+use protocol::codec;
+use protocol::documents::search::{Encoder, Lookup, Mode, PassageQuery, Passages, Scope};
 use protocol::prices::Meter;
-use protocol::versions::ProtocolRange;
-use search::IsLate;
-use search::answer::Source;
 use search::answer::reading::{labelled, probability};
-use search::outline::{Cursor, Outline};
 use serde::Serialize;
-use serde_json::value::RawValue;
-use structure::Structure;
-use web::app::{App, CommittedWrite, unanswered};
+use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::{Code, HttpResult, Outcome, Problem, internal};
+use web::error::{HttpResult, Problem, internal};
 use web::grants::Viewpoint;
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
-use web::memory::READ_WAIT;
 use web::operations::{Guards, Operations, handler};
+use web::query::Cursor;
 use web::quoted::Quoted;
-use web::reads::{self, Fetched};
 use web::replies::IdempotentRequest;
-use web::served::Served;
 
-use crate::documents;
-use crate::documents::blocks::{Locator, Spots};
+use crate::scopes;
 
+pub(crate) mod hits;
 pub mod indexes;
 pub mod metering;
 pub mod occurrences;
 pub(crate) mod pairs;
 pub(crate) mod quarantine;
+mod releases;
 pub mod sent_texts;
+mod texts;
 
+use hits::Extras;
+pub use hits::Hit;
 use pairs::{Model, Pairs};
 
+const PATH: &str = "/v1/search";
 pub const QUESTION_CHARS_MAX: usize = 4_000;
 pub const PASSAGES_MAX: usize = search::ranking::DEPTH;
+/// No page begins at a later rank.
+const RANKS_MAX: usize = 1_000;
+const FACETS_MAX: usize = 10;
+const FIELD_CHARS_MAX: usize = 256;
 /// With `rerank`, the reranker reads at least the first number of passages, and at most the second.
 const RERANKED_MIN: usize = 20;
 const RERANKED_MAX: usize = 50;
 const MODES: [(&str, Mode); 3] =
     [("hybrid", Mode::Hybrid), ("text", Mode::Text), ("vector", Mode::Vector)];
-
-/// A longer text is searched on another thread.
-const INLINE_BYTES_MAX: u64 = 8 << 10;
-const LONG_TEXTS_MAX: usize = 12;
-
-/// Long texts that a node holds and searches at a time.
-static LONG_TEXTS: LazyLock<Pool> =
-    LazyLock::new(|| Pool::new("searched_texts", LONG_TEXTS_MAX, share_of_cores()));
 
 /// The routes of all searches.
 pub fn operations() -> Operations {
@@ -73,31 +58,55 @@ pub fn operations() -> Operations {
         .with(handler!(passages), Guards::READ)
         .merge(occurrences::operations())
         .merge(indexes::operations())
+        .merge(releases::operations())
 }
 
 /// A search for passages.
 #[derive(Debug)]
 pub struct Search {
-    pub question: String,
-    pub tags: Vec<Tag>,
-    pub mode: Mode,
-    pub limit: usize,
-    /// Also finds the headings of the hits, which takes a pass over their documents.
-    pub with_outlines: bool,
-    /// The reranker orders the hits.
-    pub is_reranked: bool,
+    pub query: PassageQuery,
+    pub scope: Scope,
+    pub(crate) purpose: Purpose,
+}
+
+/// The uses of hits, which need different parts of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    List,
+    /// A list in the order of the reranker.
+    Reranked,
+    Answer,
 }
 
 /// The result of a [`Search`].
 #[derive(Debug)]
 pub struct Retrieved {
     pub hits: Vec<Hit>,
-    /// That of the first line of each hit.
-    pub outlines: Vec<Outline>,
     pub weights: Vec<(String, f32)>,
     pub encoder: Option<Encoder>,
-    /// The document and the start of each hit whose verdict was stored.
-    judged: HashSet<(String, usize)>,
+    pub(crate) remarks: Remarks,
+    /// The rank at which the next page begins.
+    next: Option<usize>,
+}
+
+/// The fields of [`PassageHits`] beyond those of a list.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Remarks {
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    facets: BTreeMap<String, Vec<FacetCount>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) corrections: Vec<Correction>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) notice: Option<SearchNotice>,
+}
+
+/// [`PassageHits`] with the metadata as it is stored.
+#[derive(Debug, Serialize)]
+struct Hits {
+    #[serde(flatten)]
+    list: List<Hit>,
+    #[serde(flatten)]
+    remarks: Remarks,
 }
 
 impl Retrieved {
@@ -107,33 +116,16 @@ impl Retrieved {
     }
 }
 
-/// A [`PassageHit`] with its metadata as it is stored.
-#[derive(Debug, Serialize)]
-pub struct Hit {
-    pub document_id: String,
-    pub(super) version: u64,
-    pub title: Option<String>,
-    pub metadata: Box<RawValue>,
-    pub(super) start: usize,
-    end: usize,
-    pub text: String,
-    pub score: f32,
-    text_score: Option<f32>,
-    vector_score: Option<f32>,
-    /// A scan finds an attack in the passage or in the title.
-    pub quarantined: bool,
-    #[serde(flatten)]
-    pub location: Location,
-    #[serde(skip)]
-    pub(crate) spots: Spots,
-    /// Its document, if the audit records that it is shown.
-    #[serde(skip)]
-    audited: Option<DocumentId>,
+/// Body of `POST /v1/search`.
+#[derive(Debug)]
+struct Request {
+    search: Search,
+    cursor: Option<String>,
 }
 
-request_schemas!(Search = "SearchPassages");
+request_schemas!(Request = "SearchPassages");
 
-impl FromShape for Search {
+impl FromShape for Request {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let mode = object.optional("mode", |mode| mode.about("`hybrid` if absent").one_of(&MODES));
         let limit =
@@ -141,20 +133,34 @@ impl FromShape for Search {
         let rerank = object.optional("rerank", |flag| {
             flag.about("Order the hits with the reranker; `limit` is then at most 50").boolean()
         });
-        let is_reranked = rerank.unwrap_or(false);
-        if is_reranked && limit.is_some_and(|limit| limit > RERANKED_MAX) {
+        let purpose = if rerank == Some(true) { Purpose::Reranked } else { Purpose::List };
+        if purpose == Purpose::Reranked && limit.is_some_and(|limit| limit > RERANKED_MAX) {
             object.mistake("limit", format_args!("must be at most {RERANKED_MAX} with `rerank`"));
         }
-        let tags = tags(object);
-        let question = object.required("query", question)?;
-        Some(Self {
-            question,
-            tags,
+        let prefix = object
+            .optional("prefix", |flag| flag.about("The last word may be unfinished").boolean());
+        let typos = object.optional("typos", |flag| {
+            flag.about("With `false`, a word that no document has finds no similar one").boolean()
+        });
+        let facets = object.optional("facets", |fields| {
+            fields
+                .about("Fields of the metadata whose values are counted")
+                .list(0..=FACETS_MAX, |field| field.text(1..=FIELD_CHARS_MAX))
+        });
+        let cursor = object.optional("cursor", |cursor| {
+            cursor.about("The `next_cursor` of the same search").text(1..=FIELD_CHARS_MAX)
+        });
+        let scope = scopes::of_body(object);
+        let query = PassageQuery {
+            question: object.required("query", question)?,
             mode: mode.unwrap_or(Mode::Hybrid),
+            skip: 0,
             limit: limit.unwrap_or(10),
-            with_outlines: is_reranked,
-            is_reranked,
-        })
+            corrects_typos: typos.unwrap_or(true),
+            completes_last_word: prefix.unwrap_or(false),
+            facets: facets.unwrap_or_default(),
+        };
+        Some(Self { search: Search { query, scope, purpose }, cursor })
     }
 }
 
@@ -162,26 +168,39 @@ pub fn question(item: Item<'_, '_>) -> Option<String> {
     item.text(1..=QUESTION_CHARS_MAX)
 }
 
-/// Reads the fields `collection` and `filter`.
-pub(super) fn tags(object: &mut Object<'_, '_>) -> Vec<Tag> {
-    Tag::all(documents::collection(object).as_ref(), documents::metadata(object, "filter").as_ref())
-}
-
 /// Find passages by words and by meaning
-#[utoipa::path(post, path = "/v1/search", tag = "search", operation_id = "search_passages",
-    responses((status = 200, description = "The best passages first", body = List<PassageHit>)))]
-async fn passages(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Search>) -> HttpResult {
+#[utoipa::path(post, path = PATH, tag = "search", operation_id = "search_passages",
+    responses((status = 200, description = "The best passages first", body = PassageHits)))]
+async fn passages(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Request>) -> HttpResult {
+    let Request { mut search, cursor } = body.value;
+    let key = app.cursors()?;
+    // Later pages need not count again.
+    let ranked = PassageQuery { facets: Vec::new(), ..search.query.clone() };
+    let query = &format!("{ranked:?} {:?} {:?}", search.scope, search.purpose);
+    let cursors = Cursor { tenant: &caller.tenant.to_string(), route: PATH, query };
+    if let Some(cursor) = cursor {
+        let rank = cursors.decode(&key, &cursor).and_then(|rank| codec::decode(&rank).ok());
+        search.query.skip =
+            rank.ok_or_else(|| Problem::invalid("/cursor", "is not a cursor of this search"))?;
+    }
     let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
     let compute = async |grant| {
-        let (admitted, found) = body.value.run_counted(&app, &caller, grant, body.digests).await?;
-        Ok(admitted.respond(StatusCode::OK, &List::new(found.hits, None)))
+        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
+        let next =
+            found.next.filter(|&rank| rank < RANKS_MAX).and_then(|rank| codec::encode(&rank).ok());
+        let list = List::new(found.hits, next.map(|rank| cursors.encode(&key, &rank)));
+        Ok(admitted.respond(StatusCode::OK, &Hits { list, remarks: found.remarks }))
     };
     once.respond(compute).await
 }
 
 impl Search {
-    pub fn hybrid(question: String, tags: Vec<Tag>, limit: usize) -> Self {
-        Self { question, tags, mode: Mode::Hybrid, limit, with_outlines: false, is_reranked: false }
+    pub fn hybrid(question: String, scope: Scope, limit: usize) -> Self {
+        Self {
+            query: PassageQuery::new(question, Mode::Hybrid, limit),
+            scope,
+            purpose: Purpose::List,
+        }
     }
 
     /// Searches, and counts a request and a search of the caller if that succeeded.
@@ -213,7 +232,7 @@ impl Search {
         Ok((written, found))
     }
 
-    /// Finds the passages, orders them, and marks those with an attack.
+    /// Finds the passages, orders them, and marks what answers withhold.
     #[boxed]
     pub async fn run(
         self,
@@ -221,210 +240,77 @@ impl Search {
         viewpoint: &Viewpoint,
         grant: Grant,
     ) -> Result<Retrieved, Problem> {
-        let tenant = grant.tenant();
-        let mut found = if self.is_reranked {
+        let mut found = if self.purpose == Purpose::Reranked {
             let reranker = pairs::reranker(app).await?;
             self.reranked(app, viewpoint, grant, reranker).await?
         } else {
             self.retrieve(app, viewpoint).await?
         };
-        viewpoint
-            .record_reads(app, found.hits.iter().filter_map(|hit| hit.audited).collect())
-            .await?;
-        let is_new = |hit: &&mut Hit| !found.judged.contains(&(hit.document_id.clone(), hit.start));
-        let new = Vec::from_iter(found.hits.iter_mut().filter(is_new));
-        let passages = new.iter().map(|hit| hit.text.clone()).collect();
-        let titles = new.iter().map(|hit| hit.title.clone()).collect();
-        let attacks = quarantine::of_hits(app, tenant, passages, titles).await?;
-        for (hit, is_attack) in new.into_iter().zip(attacks) {
-            hit.quarantined = is_attack;
-        }
+        prepare(app, viewpoint, &mut found.hits).await?;
         Ok(found)
     }
 
+    /// The reranker orders each run of ranks by itself, so that no hit is on two pages.
     async fn reranked(
-        self,
+        mut self,
         app: &App,
         viewpoint: &Viewpoint,
         grant: Grant,
         reranker: Model,
     ) -> Result<Retrieved, Problem> {
-        let question = self.question.clone();
-        let limit = self.limit;
-        let wider = Self { limit: limit.max(RERANKED_MIN), ..self };
-        let found = wider.retrieve(app, viewpoint).await?;
-        let mut hits: Vec<_> = found.hits.into_iter().zip(found.outlines).collect();
-        let passage = |(hit, outline): &(Hit, Outline)| {
-            let title = hit.title.as_deref().unwrap_or_default();
-            labelled(&Source { title, outline, text: &hit.text }, &hit.text)
-        };
-        let passages: Vec<_> = hits.iter().map(passage).collect();
+        let PassageQuery { question, skip, limit, .. } = self.query.clone();
+        let run = limit.max(RERANKED_MIN);
+        self.query.skip = skip / run * run;
+        self.query.limit = run;
+        let mut found = self.retrieve(app, viewpoint).await?;
+        let passages =
+            Vec::from_iter(found.hits.iter().map(|hit| labelled(&hit.source(), &hit.text)));
         let logits = Pairs::new(app, grant).rank(reranker, &question, &passages).await?;
-        for ((hit, _), logit) in hits.iter_mut().zip(logits) {
+        for (hit, logit) in found.hits.iter_mut().zip(logits) {
             hit.score = probability(logit);
         }
-        hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
-        let (hits, outlines) = hits.into_iter().take(limit).unzip();
-        Ok(Retrieved {
-            hits,
-            outlines,
-            weights: found.weights,
-            encoder: found.encoder,
-            judged: found.judged,
-        })
+        found.hits.sort_by(|a, b| b.score.total_cmp(&a.score));
+        if skip % run + limit < found.hits.len() {
+            found.next = Some(skip + limit);
+        }
+        found.hits = found.hits.into_iter().skip(skip % run).take(limit).collect();
+        Ok(found)
     }
 
     async fn retrieve(self, app: &App, viewpoint: &Viewpoint) -> Result<Retrieved, Problem> {
-        let tenant = viewpoint.tenant;
-        let Self { question, tags, mode, limit, with_outlines, .. } = self;
+        let Self { query, scope, purpose } = self;
+        let end = query.skip + query.limit;
         let (response, _) =
-            ask_owner(app, viewpoint, owner::Request::Passages { question, tags, mode, limit })
-                .await?;
-        let SearchResponse::Passages(Passages { mut passages, weights, encoder }) = response else {
-            return Err(internal(()));
-        };
-        // Each text is read once.
+            scopes::look_up(app, viewpoint, scope.clone(), Lookup::Passages(query)).await?;
+        let SearchResponse::Passages(found) = response else { return Err(internal(())) };
+        let Passages { mut passages, has_more, terms, corrections, facets, gap, weights, encoder } =
+            found;
+        // Of passages with equal scores, that of the oldest document comes first.
         passages.sort_by_key(|passage| (passage.of.id, passage.bytes.start));
-        let blobs = app.system.blobs.of(tenant);
-        let mut time = CpuTime::OF_SEARCH;
-        let (mut hits, mut judged) = (Vec::new(), HashSet::new());
-        for own in passages.chunk_by(is_same_document) {
-            let metadata = documents::stored_metadata(&blobs, own[0].metadata).await;
-            let Some(metadata) = unless_lost(metadata)? else { continue };
-            let matches = own.to_vec();
-            let read = in_text(app, tenant, own[0].of, &mut time, move |text, is_late| {
-                (!is_late()).then(|| hits_in(text, matches, &metadata, with_outlines))
-            });
-            if let Some(found) = read.await? {
-                let found = found.ok_or_else(|| internal(()))?;
-                let stored = found.iter().zip(own).filter(|(_, of)| of.is_attack.is_some());
-                judged.extend(stored.map(|((hit, _), _)| (hit.document_id.clone(), hit.start)));
-                hits.extend(found);
-            }
-        }
-        hits.sort_by(|a, b| b.0.score.total_cmp(&a.0.score));
-        let (hits, outlines) = hits.into_iter().unzip();
-        Ok(Retrieved { hits, outlines, weights, encoder, judged })
-    }
-}
-
-/// A text in which hits are looked for. Its blocks are inferred only if there is one.
-struct Searched {
-    text: String,
-    structure: OnceCell<Structure>,
-    is_from_file: bool,
-}
-
-impl Searched {
-    fn locator(&self) -> Locator<'_> {
-        Locator::new(&self.text, self.structure.get_or_init(|| Structure::inferred(&self.text)))
-    }
-}
-
-/// Reads a text and searches it within the time that the request has left. `None` if the text is lost.
-async fn in_text<T: Send + 'static>(
-    app: &App,
-    tenant: TenantId,
-    Match { text, blocks, .. }: Match,
-    time: &mut CpuTime,
-    search: impl FnOnce(&Searched, IsLate<'_>) -> Option<T> + Send + 'static,
-) -> Result<Option<T>, Problem> {
-    let is_long = text.bytes > INLINE_BYTES_MAX;
-    let place = if is_long { Some(LONG_TEXTS.take(tenant, 1, READ_WAIT).await?) } else { None };
-    let Some(text) = unless_lost(app.system.blobs.of(tenant).text(text).await)? else {
-        return Ok(None);
-    };
-    let stored = stored_blocks(&app.system.blobs.of(tenant), blocks).await?;
-    let bytes = text.len();
-    let mut left = *time;
-    let run = move || {
-        let _place = place;
-        let own = stored.and_then(|stored| Structure::decode(&stored, &text));
-        let searched = Searched {
-            is_from_file: own.is_some(),
-            structure: own.map_or_else(OnceCell::new, OnceCell::from),
-            text,
+        passages.sort_by(|a, b| b.of.score.total_cmp(&a.of.score));
+        let terms = if purpose == Purpose::Answer { Vec::new() } else { terms };
+        let extras = Extras { terms, has_context: purpose != Purpose::List };
+        let count = |(value, documents)| FacetCount { value, documents };
+        let remarks = Remarks {
+            facets: facets
+                .into_iter()
+                .map(|(field, all)| (field, all.into_iter().map(count).collect()))
+                .collect(),
+            corrections: corrections
+                .into_iter()
+                .map(|(typed, searched)| Correction { typed, searched })
+                .collect(),
+            notice: gap.map(|gap| scopes::notice(gap, &scope)),
         };
-        let found = left.spend(|is_late| search(&searched, is_late));
-        (found, left)
-    };
-    let (found, left) = if is_long { compute(bytes, run).await.map_err(internal)? } else { run() };
-    *time = left;
-    found.map(Some).ok_or_else(|| unanswered(&actors::OwnerError::Deadline))
-}
-
-/// The hits of one text, from matches with ascending starts. `None` if one is not in the text.
-fn hits_in(
-    searched: &Searched,
-    matches: Vec<PassageMatch>,
-    metadata: &RawValue,
-    with_outlines: bool,
-) -> Option<Vec<(Hit, Outline)>> {
-    let whole = &searched.text;
-    let locator = searched.locator();
-    let mut cursor = with_outlines
-        .then(|| Cursor::along(whole, searched.structure.get().filter(|_| searched.is_from_file)));
-    let mut hits = Vec::new();
-    let mut counted = 0;
-    let mut start = 0;
-    for PassageMatch { of, title, bytes, text_score, vector_score, is_attack, .. } in matches {
-        let Match { id, version, score, is_audited, .. } = of;
-        let text = whole.get(bytes.clone())?.to_owned();
-        start += Unit::Char.count(whole.get(counted..bytes.start)?);
-        counted = bytes.start;
-        let outline = cursor.as_mut().map(|cursor| cursor.at(bytes.start).clone());
-        let spots = locator.spots(&bytes);
-        let hit = Hit {
-            location: spots.location(&(0..text.len())),
-            spots,
-            document_id: id.to_string(),
-            version,
-            title,
-            metadata: metadata.to_owned(),
-            start,
-            end: start + Unit::Char.count(&text),
-            text,
-            score,
-            text_score,
-            vector_score,
-            quarantined: is_attack == Some(true),
-            audited: is_audited.then_some(id),
-        };
-        hits.push((hit, outline.unwrap_or_default()));
+        let hits = hits::read(app, viewpoint.tenant, passages, extras).await?;
+        Ok(Retrieved { hits, weights, encoder, remarks, next: has_more.then_some(end) })
     }
-    Some(hits)
 }
 
-fn is_same_document(a: &PassageMatch, b: &PassageMatch) -> bool {
-    a.of.id == b.of.id
-}
-
-async fn ask_owner(
-    app: &App,
-    viewpoint: &Viewpoint,
-    request: owner::Request,
-) -> Result<(SearchResponse, Served), Problem> {
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
-    let request = match viewpoint.limited_to() {
-        Some(user) => owner::Request::ForUser(user.clone(), Box::new(request)),
-        None => request,
-    };
-    let Fetched { value: response, served, .. } =
-        app.fetch(reads::search(viewpoint.tenant, request)).await?;
-    if matches!(response, SearchResponse::Behind) {
-        return Err(Problem::new(Code::NotReady)
-            .detail("the search index is being built")
-            .outcome(Outcome::NotApplied));
-    }
-    if matches!(response, SearchResponse::NoEncoder) {
-        return Err(no_encoder());
-    }
-    Ok((response, served))
-}
-
-fn no_encoder() -> Problem {
-    let detail = format!(
-        "vectors need a sentence encoder, which an operator adds with `skep model install {DEFAULT_ENCODER}`"
-    );
-    Problem::new(Code::Conflict).detail(detail)
+/// The steps before a caller sees hits: the audit of their reads, and their verdicts.
+async fn prepare(app: &App, viewpoint: &Viewpoint, hits: &mut [Hit]) -> Result<(), Problem> {
+    let audited =
+        hits.iter().filter(|hit| hit.found.of.is_audited).map(|hit| hit.found.of.id).collect();
+    viewpoint.record_reads(app, audited).await?;
+    quarantine::mark(app, viewpoint.tenant, hits).await
 }

@@ -48,6 +48,7 @@ struct Rules {
     retention_days: Option<Option<u32>>,
     legal_hold: Option<bool>,
     audit_reads: Option<bool>,
+    trusted: Option<bool>,
 }
 
 request_schemas!(Rules = "PutDocumentCollection");
@@ -64,7 +65,10 @@ impl FromShape for Rules {
         let audit_reads = object.optional("audit_reads", |flag| {
             flag.about("The audit records each read, hit and citation of its documents").boolean()
         });
-        Some(Self { retention_days, legal_hold, audit_reads })
+        let trusted = object.optional("trusted", |flag| {
+            flag.about("Searches and answers withhold nothing of its documents").boolean()
+        });
+        Some(Self { retention_days, legal_hold, audit_reads, trusted })
     }
 }
 
@@ -114,7 +118,7 @@ async fn put(
 ) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
-    let Rules { retention_days, legal_hold, audit_reads } = body.value;
+    let Rules { retention_days, legal_hold, audit_reads, trusted } = body.value;
     // A retention deletes documents.
     if retention_days.flatten().is_some() && !caller.scopes().has(Scope::DocumentsWrite) {
         return Err(Problem::lacks(Scope::DocumentsWrite));
@@ -122,6 +126,9 @@ async fn put(
     app.check_protocol(ProtocolRange::PROTECTION)?;
     if audit_reads == Some(true) {
         app.check_protocol(ProtocolRange::AUDITED_ACCESS)?;
+    }
+    if trusted == Some(true) {
+        app.check_protocol(ProtocolRange::SCOPES)?;
     }
     let checks = app.checks(caller.tenant, Policy::record(name.clone()), &conditions).await?;
     let decide = || async {
@@ -132,6 +139,7 @@ async fn put(
             retention_days: retention_days.unwrap_or(before.retention_days),
             legal_hold: legal_hold.unwrap_or(before.legal_hold),
             audit_reads: audit_reads.unwrap_or(before.audit_reads),
+            trusted: trusted.unwrap_or(before.trusted),
         };
         let mut transaction = Transaction { checks: checks.clone(), ..Transaction::default() };
         transaction.replace(&policy, version).map_err(internal)?;

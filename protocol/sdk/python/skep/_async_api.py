@@ -40,6 +40,7 @@ from .types import (
     Cluster,
     ClusterEvent,
     ClusterEventsQuery,
+    CollectionSize,
     ConfigVersion,
     ConfirmPasswordReset,
     Consumer,
@@ -79,6 +80,7 @@ from .types import (
     DocumentsGetQuery,
     DocumentsListQuery,
     DocumentsPageQuery,
+    DocumentsQuarantineQuery,
     DocumentsRefusedQuery,
     DocumentsSearchOneQuery,
     DocumentsSearchQuery,
@@ -155,6 +157,7 @@ from .types import (
     OutboxListQuery,
     OutboxMessage,
     PageQuery,
+    PassageHit,
     PasswordSet,
     Payment,
     PaymentEventReceipt,
@@ -197,6 +200,8 @@ from .types import (
     Region,
     RegionsPreviewPromotionQuery,
     RejectedDocument,
+    ReleasedPassage,
+    ReleasePassage,
     RequestPasswordReset,
     ResetAccepted,
     Restart,
@@ -884,6 +889,16 @@ class AsyncDocumentsApi(AsyncResource):
         )
         return await self._client.json(BatchResults, call)
 
+    def collections(self, **query: Unpack[PageQuery]) -> AsyncPages[CollectionSize]:
+        """The collections that have documents, by name, with their sizes."""
+        call = Call("GET", "/v1/documents/collections", query=query)
+        return AsyncPages(self._client, CollectionSize, call)
+
+    def quarantine(self, **query: Unpack[DocumentsQuarantineQuery]) -> AsyncPages[PassageHit]:
+        """The stored passages that a scan has marked, also the released ones."""
+        call = Call("GET", "/v1/documents/quarantine", query=query)
+        return AsyncPages(self._client, PassageHit, call)
+
     async def redline(
         self,
         *,
@@ -955,11 +970,11 @@ class AsyncDocumentsApi(AsyncResource):
         if_match: int | None = None,
         **body: Unpack[UpdateDocument],
     ) -> StoredDocument:
-        """Replace the title, the metadata or the external id of a document."""
+        """Replace the title, the metadata, the external id or the collection of a document."""
         call = Call(
             "PATCH",
             f"/v1/documents/{segment(id)}",
-            body=given(body),
+            body=given(body, "collection"),
             key=idempotency_key or new_key(),
             if_match=if_match,
         )
@@ -1042,6 +1057,24 @@ class AsyncDocumentsApi(AsyncResource):
         """
         call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
         return await save(self._client, call, path)
+
+    async def release(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ReleasePassage],
+    ) -> ReleasedPassage:
+        """Release the sentences in a range and the title as harmless, so that answers quote them.
+        """
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/release",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(ReleasedPassage, call)
 
     async def restore(
         self,

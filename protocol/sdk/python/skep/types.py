@@ -55,8 +55,21 @@ LimitScope = Literal["tenant", "key", "user"]
 ModelTask = Literal["encoder", "classifier", "detector", "reranker", "reader", "tagger"]
 MoveDirection = Literal["joining", "leaving"]
 NodeState = Literal["up", "draining", "drained", "removing", "down", "lost"]
+#: The kinds of notices.
+NoticeReason = Literal[
+    "no_collection",
+    "no_documents",
+    "no_match",
+    "no_sentence",
+    "withheld",
+    "conflict",
+    "pending",
+]
 #: Whether a call that ended in a 5xx may have changed something.
 Outcome = Literal["not-applied", "unknown"]
+#: `suspect` if single sentences read like an instruction, `attack` if the whole passage is
+#: withheld.
+PassageMark = Literal["suspect", "attack"]
 Period = Literal["current_month", "last_month", "ytd"]
 PlacementChange = Literal["add_replica", "remove_replica", "lead", "remove_node"]
 PlannedNodeState = Literal["active", "draining", "drained", "removing"]
@@ -574,19 +587,26 @@ class CitedAnswer:
     """
     citations: list[Citation]
     """Empty if the documents do not answer the question."""
+    closest: list[Citation] | None = None
+    """Without citations: up to three passages that come closest to the question."""
     confidence: float
     """The probability that the best sentence of the documents answers the question."""
     conversation_error: str | None = None
     """Why this turn may be missing in its conversation. Absent if it was stored."""
+    corrections: list[Correction] | None = None
+    """The words of the question that were read as others."""
     fallback: str | None = None
     """Why a language model, a reader or a reranker of the operator did not give this answer."""
     id: str | None = None
     """Names the answer in feedback."""
+    notice: SearchNotice | None = None
     timings: AnswerTimings
     unsupported: list[str]
     """Sentences of a model's answer that no passage supports."""
     withheld: int | None = None
-    """Passages that were left out because a scan finds an attack in them."""
+    """Passages that were left out, whole or in part, because a scan marks them."""
+    withheld_sources: list[WithheldSource] | None = None
+    """Those of them that may answer the question."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -665,6 +685,16 @@ class ClusterEventsQuery(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class CollectionSize:
+    """The size of a collection, as far as its documents exist for the caller."""
+
+    bytes: int
+    """The bytes of their current texts."""
+    documents: int
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class ConfigVersion:
     """An entry in the history of a configuration."""
 
@@ -702,6 +732,14 @@ class ConversationTurn:
 
     answer: str
     question: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Correction:
+    """A word that no document has, and the similar one that was searched for it."""
+
+    searched: str
+    typed: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1144,6 +1182,10 @@ class DocumentsListQuery(TypedDict, total=False):
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
     collection: str | None
     """Only documents of this collection"""
+    filter: str | None
+    """Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}`"""
+    document_ids: str | None
+    """Only these documents, with commas between them"""
     title: str | None
     """Part of the title, in any case"""
     external_id: str | None
@@ -1161,6 +1203,17 @@ class DocumentsListQuery(TypedDict, total=False):
 class DocumentsPageQuery(TypedDict, total=False):
     version: int | None
     """The current version if absent"""
+
+
+class DocumentsQuarantineQuery(TypedDict, total=False):
+    collection: str | None
+    """Only passages of this collection"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
 
 
 class DocumentsRefusedQuery(TypedDict, total=False):
@@ -1183,6 +1236,10 @@ class DocumentsSearchOneQuery(TypedDict):
     """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
     collection: NotRequired[str | None]
     """Only documents of this collection"""
+    filter: NotRequired[str | None]
+    """Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}`"""
+    document_ids: NotRequired[str | None]
+    """Only these documents, with commas between them"""
     buffer: NotRequired[int | None]
     """Characters of context on each side; 50 if absent"""
     unit: NotRequired[Literal["char", "utf16"] | None]
@@ -1202,6 +1259,10 @@ class DocumentsSearchQuery(TypedDict):
     """Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur"""
     collection: NotRequired[str | None]
     """Only documents of this collection"""
+    filter: NotRequired[str | None]
+    """Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}`"""
+    document_ids: NotRequired[str | None]
+    """Only these documents, with commas between them"""
     buffer: NotRequired[int | None]
     """Characters of context on each side; 50 if absent"""
     unit: NotRequired[Literal["char", "utf16"] | None]
@@ -1405,6 +1466,14 @@ class Extraction:
     """The parts of the page or file that were left out, other than its navigation and
     advertisements.
     """
+
+
+@dataclass(frozen=True, kw_only=True)
+class FacetCount:
+    """A value of a field, and the number of the documents with a hit that have it."""
+
+    documents: int
+    value: Any
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2103,12 +2172,16 @@ class List_IndexStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class List_PassageHit:
-    """A page of a list."""
+    """A page of passages."""
 
+    corrections: list[Correction] | None = None
     data: list[PassageHit]
+    facets: dict[str, list[FacetCount]] | None = None
+    """For each field of `facets`, its 100 most frequent values."""
     has_more: bool
     """Whether there is another page, at `next_cursor`."""
     next_cursor: str | None = None
+    notice: SearchNotice | None = None
     object: str
     """Always `list`."""
 
@@ -2165,10 +2238,12 @@ class Location:
 
 @dataclass(frozen=True, kw_only=True)
 class Citation(Location):
-    """A sentence of a document. `text` is the document's from `start` to `end`, counted in
-    characters.
+    """A sentence or a step of a document. `text` is the document's from `start` to `end`, counted
+    in characters.
     """
 
+    date: str | None = None
+    """The day in the field `date` of the document's metadata, or else that of its version."""
     document_id: str
     end: int
     score: float
@@ -2684,9 +2759,11 @@ class PassageHit(Location):
 
     document_id: str
     end: int
+    matches: list[TextSpan] | None = None
+    """The words that match the query."""
     metadata: Any
     quarantined: bool | None = None
-    """Whether a scan finds an attack in the passage. Personal data does not count."""
+    """Whether answers withhold the passage or a part of it. Personal data does not count."""
     score: float
     """Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker."""
     start: int
@@ -2696,7 +2773,10 @@ class PassageHit(Location):
     title: str | None = None
     vector_score: float | None = None
     """The cosine; `null` if vectors were not compared, or the passage has none yet."""
+    verdict: PassageMark | None = None
     version: int
+    withheld: list[TextSpan] | None = None
+    """The sentences that answers withhold."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3036,6 +3116,8 @@ class PutDocumentCollection(TypedDict, total=False):
     """No document of the collection can be deleted"""
     retention_days: int | None
     """Days from the newest version of a document to its deletion; `null` keeps documents"""
+    trusted: bool | None
+    """Searches and answers withhold nothing of its documents"""
 
 
 class PutDocumentGrant(TypedDict):
@@ -3203,8 +3285,11 @@ class Question(TypedDict):
     collection: NotRequired[str | None]
     conversation_id: NotRequired[str | None]
     """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
+    document_ids: NotRequired[Sequence[str] | None]
+    """Only these documents"""
     filter: NotRequired[Mapping[str, Any] | None]
-    """An object of at most 16 KiB"""
+    """Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+    """
     k: NotRequired[int | None]
     """Passages that are read; 8 if absent"""
     question: str
@@ -3218,8 +3303,11 @@ class QuestionFields(TypedDict):
     collection: NotRequired[str | None]
     conversation_id: NotRequired[str | None]
     """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
+    document_ids: NotRequired[Sequence[str] | None]
+    """Only these documents"""
     filter: NotRequired[Mapping[str, Any] | None]
-    """An object of at most 16 KiB"""
+    """Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+    """
     k: NotRequired[int | None]
     """Passages that are read; 8 if absent"""
     question: str
@@ -3444,6 +3532,27 @@ class RejectedDocument:
     status: str
     """`quarantined` or `failed`."""
     step: str
+
+
+class ReleasePassage(TypedDict):
+    end: int
+    released: NotRequired[bool | None]
+    """`false` takes a release back"""
+    start: int
+    """In characters, as in a hit"""
+    version: int
+    """The version that you have read; it must be the current one"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReleasedPassage:
+    """The effect of a release."""
+
+    document_id: str
+    end: int
+    released: bool
+    start: int
+    version: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3787,17 +3896,37 @@ class ScheduledPipeline(TypedDict):
     """For a first step `extract` or `crawl`; `{date}` stands for the day of the run"""
 
 
+@dataclass(frozen=True, kw_only=True)
+class SearchNotice:
+    """Why a result is empty, incomplete or unsure."""
+
+    detail: str
+    """A sentence for the reader."""
+    reason: NoticeReason
+
+
 class SearchPassages(TypedDict):
     collection: NotRequired[str | None]
+    cursor: NotRequired[str | None]
+    """The `next_cursor` of the same search"""
+    document_ids: NotRequired[Sequence[str] | None]
+    """Only these documents"""
+    facets: NotRequired[Sequence[str] | None]
+    """Fields of the metadata whose values are counted"""
     filter: NotRequired[Mapping[str, Any] | None]
-    """An object of at most 16 KiB"""
+    """Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+    """
     limit: NotRequired[int | None]
     """10 if absent"""
     mode: NotRequired[Literal["hybrid", "text", "vector"] | None]
     """`hybrid` if absent"""
+    prefix: NotRequired[bool | None]
+    """The last word may be unfinished"""
     query: str
     rerank: NotRequired[bool | None]
     """Order the hits with the reranker; `limit` is then at most 50"""
+    typos: NotRequired[bool | None]
+    """With `false`, a word that no document has finds no similar one"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -4324,6 +4453,14 @@ class TextRange:
 
 
 @dataclass(frozen=True, kw_only=True)
+class TextSpan:
+    """A part of a document's text, counted in characters."""
+
+    end: int
+    start: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class Tier:
     """The price of the units after the previous tier."""
 
@@ -4416,6 +4553,8 @@ class UnreadPart(TypedDict):
 
 
 class UpdateDocument(TypedDict, total=False):
+    collection: str | None
+    """Moves the document; `null` takes it out of its collection"""
     external_id: str | None
     """Another name, which no document of its collection has"""
     metadata: Mapping[str, Any] | None
@@ -4639,6 +4778,8 @@ class DocumentCollection(Versioned):
     name: str
     retention_days: int | None = None
     """A document is deleted so many days after its newest version; `null` keeps it."""
+    trusted: bool | None = None
+    """Searches and answers withhold nothing of its documents."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -4863,3 +5004,17 @@ class WireRange:
 
     max: int
     min: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class WithheldSource:
+    """A withheld passage that may answer the question."""
+
+    date: str | None = None
+    """As in a citation."""
+    document_id: str
+    end: int
+    start: int
+    title: str | None = None
+    """`null` also if the title is withheld."""
+    version: int

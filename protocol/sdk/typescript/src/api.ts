@@ -32,6 +32,7 @@ import type {
   Cluster,
   ClusterEvent,
   ClusterEventsQuery,
+  CollectionSize,
   ConfigVersion,
   ConfirmPasswordReset,
   Consumer,
@@ -72,6 +73,7 @@ import type {
   DocumentsGetQuery,
   DocumentsListQuery,
   DocumentsPageQuery,
+  DocumentsQuarantineQuery,
   DocumentsRefusedQuery,
   DocumentsSearchOneQuery,
   DocumentsSearchQuery,
@@ -147,6 +149,7 @@ import type {
   OutboxListQuery,
   OutboxMessage,
   PageQuery,
+  PassageHit,
   PasswordSet,
   Payment,
   PaymentEventReceipt,
@@ -189,6 +192,8 @@ import type {
   Region,
   RegionsPreviewPromotionQuery,
   RejectedDocument,
+  ReleasePassage,
+  ReleasedPassage,
   RequestPasswordReset,
   ResetAccepted,
   Restart,
@@ -695,6 +700,26 @@ export class DocumentsApi extends Resource {
     return this.client.json({ method: 'POST', path: '/v1/documents/batch', body, options });
   }
 
+  /** The collections that have documents, by name, with their sizes. */
+  collections(query: PageQuery = {}, options?: CallOptions): List<CollectionSize> {
+    return new List(this.client, {
+      method: 'GET',
+      path: '/v1/documents/collections',
+      query,
+      options,
+    });
+  }
+
+  /** The stored passages that a scan has marked, also the released ones. */
+  quarantine(query: DocumentsQuarantineQuery = {}, options?: CallOptions): List<PassageHit> {
+    return new List(this.client, {
+      method: 'GET',
+      path: '/v1/documents/quarantine',
+      query,
+      options,
+    });
+  }
+
   /** Replace ranges or quoted texts in documents. */
   redline(body: Redline, options?: CallOptions): Promise<RedlineResults> {
     return this.client.json({ method: 'POST', path: '/v1/documents/redline', body, options });
@@ -725,7 +750,7 @@ export class DocumentsApi extends Resource {
     return this.client.json({ method: 'GET', path: path`/v1/documents/${id}`, query, options });
   }
 
-  /** Replace the title, the metadata or the external id of a document. */
+  /** Replace the title, the metadata, the external id or the collection of a document. */
   update(id: string, body: UpdateDocument = {}, options?: CallOptions): Promise<StoredDocument> {
     return this.client.json({ method: 'PATCH', path: path`/v1/documents/${id}`, body, options });
   }
@@ -834,6 +859,16 @@ export class DocumentsApi extends Resource {
       method: 'GET',
       path: path`/v1/documents/${id}/pages/${page}`,
       query,
+      options,
+    });
+  }
+
+  /** Release the sentences in a range and the title as harmless, so that answers quote them. */
+  release(id: string, body: ReleasePassage, options?: CallOptions): Promise<ReleasedPassage> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/release`,
+      body,
       options,
     });
   }

@@ -443,9 +443,12 @@ export interface Checked {
 }
 
 /**
- * A sentence of a document. `text` is the document's from `start` to `end`, counted in characters.
+ * A sentence or a step of a document. `text` is the document's from `start` to `end`, counted in
+ * characters.
  */
 export interface Citation extends Location {
+  /** The day in the field `date` of the document's metadata, or else that of its version. */
+  date?: string | null;
   document_id: string;
   end: number;
   /** How well it supports the answer, from 0 to 1. */
@@ -468,19 +471,26 @@ export interface CitedAnswer {
   answered_by: string;
   /** Empty if the documents do not answer the question. */
   citations: Citation[];
+  /** Without citations: up to three passages that come closest to the question. */
+  closest?: Citation[];
   /** The probability that the best sentence of the documents answers the question. */
   confidence: number;
   /** Why this turn may be missing in its conversation. Absent if it was stored. */
   conversation_error?: string | null;
+  /** The words of the question that were read as others. */
+  corrections?: Correction[];
   /** Why a language model, a reader or a reranker of the operator did not give this answer. */
   fallback?: string | null;
   /** Names the answer in feedback. */
   id?: string;
+  notice?: SearchNotice | null;
   timings: AnswerTimings;
   /** Sentences of a model's answer that no passage supports. */
   unsupported: string[];
-  /** Passages that were left out because a scan finds an attack in them. */
+  /** Passages that were left out, whole or in part, because a scan marks them. */
   withheld?: number;
+  /** Those of them that may answer the question. */
+  withheld_sources?: WithheldSource[];
 }
 
 /** Response of `GET /admin/v1/cluster`: the cluster as the reporting node sees it. */
@@ -557,6 +567,14 @@ export interface ClusterEventsQuery {
   since?: Date | string | null | undefined;
 }
 
+/** The size of a collection, as far as its documents exist for the caller. */
+export interface CollectionSize {
+  /** The bytes of their current texts. */
+  bytes: number;
+  documents: number;
+  name: string;
+}
+
 /** An entry in the history of a configuration. */
 export interface ConfigVersion {
   /** The operator key that made it, as the audit names it. */
@@ -596,6 +614,12 @@ export interface ContentNode {
 export interface ConversationTurn {
   answer: string;
   question: string;
+}
+
+/** A word that no document has, and the similar one that was searched for it. */
+export interface Correction {
+  searched: string;
+  typed: string;
 }
 
 /** Number of documents by status. */
@@ -931,6 +955,8 @@ export interface DocumentCollection extends Versioned {
   name: string;
   /** A document is deleted so many days after its newest version; `null` keeps it. */
   retention_days?: number | null;
+  /** Searches and answers withhold nothing of its documents. */
+  trusted?: boolean;
 }
 
 /** The redline that turns one version into another. */
@@ -1075,6 +1101,10 @@ export interface DocumentsListQuery {
   consistency?: 'linearizable' | 'stale' | null | undefined;
   /** Only documents of this collection */
   collection?: string | null | undefined;
+  /** Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}` */
+  filter?: string | null | undefined;
+  /** Only these documents, with commas between them */
+  document_ids?: string | null | undefined;
   /** Part of the title, in any case */
   title?: string | null | undefined;
   /** Only the document with it, in `collection` or outside of any */
@@ -1092,6 +1122,17 @@ export interface DocumentsListQuery {
 export interface DocumentsPageQuery {
   /** The current version if absent */
   version?: number | null | undefined;
+}
+
+export interface DocumentsQuarantineQuery {
+  /** Only passages of this collection */
+  collection?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
 }
 
 export interface DocumentsRefusedQuery {
@@ -1114,6 +1155,10 @@ export interface DocumentsSearchOneQuery {
   q: string;
   /** Only documents of this collection */
   collection?: string | null | undefined;
+  /** Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}` */
+  filter?: string | null | undefined;
+  /** Only these documents, with commas between them */
+  document_ids?: string | null | undefined;
   /** Characters of context on each side; 50 if absent */
   buffer?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
@@ -1133,6 +1178,10 @@ export interface DocumentsSearchQuery {
   q: string;
   /** Only documents of this collection */
   collection?: string | null | undefined;
+  /** Conditions on the metadata, as JSON such as `{"year": {"$gte": 2025}}` */
+  filter?: string | null | undefined;
+  /** Only these documents, with commas between them */
+  document_ids?: string | null | undefined;
   /** Characters of context on each side; 50 if absent */
   buffer?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
@@ -1350,6 +1399,12 @@ export interface Extraction {
    * The parts of the page or file that were left out, other than its navigation and advertisements.
    */
   unread?: Unread[];
+}
+
+/** A value of a field, and the number of the documents with a hit that have it. */
+export interface FacetCount {
+  documents: number;
+  value: unknown;
 }
 
 /** Why a job or one of its tasks failed. */
@@ -2024,12 +2079,16 @@ export interface List_IndexStatus {
   object: string;
 }
 
-/** A page of a list. */
+/** A page of passages. */
 export interface List_PassageHit {
+  corrections?: Correction[];
   data: PassageHit[];
+  /** For each field of `facets`, its 100 most frequent values. */
+  facets?: Record<string, FacetCount[]>;
   /** Whether there is another page, at `next_cursor`. */
   has_more: boolean;
   next_cursor?: string | null;
+  notice?: SearchNotice | null;
   /** Always `list`. */
   object: string;
 }
@@ -2458,6 +2517,16 @@ export interface NodeEncryption {
 
 export type NodeState = 'up' | 'draining' | 'drained' | 'removing' | 'down' | 'lost';
 
+/** The kinds of notices. */
+export type NoticeReason =
+  | 'no_collection'
+  | 'no_documents'
+  | 'no_match'
+  | 'no_sentence'
+  | 'withheld'
+  | 'conflict'
+  | 'pending';
+
 /** One occurrence of a word or phrase. */
 export interface Occurrence extends Location {
   /** The occurrence with `buffer` characters on each side. */
@@ -2555,8 +2624,10 @@ export interface PageSource {
 export interface PassageHit extends Location {
   document_id: string;
   end: number;
+  /** The words that match the query. */
+  matches?: TextSpan[];
   metadata: any;
-  /** Whether a scan finds an attack in the passage. Personal data does not count. */
+  /** Whether answers withhold the passage or a part of it. Personal data does not count. */
   quarantined?: boolean;
   /** Orders the hits of one search; at most 1. With `rerank`, it comes from the reranker. */
   score: number;
@@ -2567,8 +2638,17 @@ export interface PassageHit extends Location {
   title?: string | null;
   /** The cosine; `null` if vectors were not compared, or the passage has none yet. */
   vector_score?: number | null;
+  verdict?: PassageMark | null;
   version: number;
+  /** The sentences that answers withhold. */
+  withheld?: TextSpan[];
 }
+
+/**
+ * `suspect` if single sentences read like an instruction, `attack` if the whole passage is
+ * withheld.
+ */
+export type PassageMark = 'suspect' | 'attack';
 
 /** The user whose password was set. */
 export interface PasswordSet {
@@ -2864,6 +2944,8 @@ export interface PutDocumentCollection {
   legal_hold?: boolean;
   /** Days from the newest version of a document to its deletion; `null` keeps documents */
   retention_days?: number | null;
+  /** Searches and answers withhold nothing of its documents */
+  trusted?: boolean;
 }
 
 export interface PutDocumentGrant {
@@ -3030,7 +3112,11 @@ export interface Question {
   collection?: string;
   /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
   conversation_id?: string;
-  /** An object of at most 16 KiB */
+  /** Only these documents */
+  document_ids?: string[];
+  /**
+   * Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+   */
   filter?: Record<string, any>;
   /** Passages that are read; 8 if absent */
   k?: number;
@@ -3045,7 +3131,11 @@ export interface QuestionFields {
   collection?: string;
   /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
   conversation_id?: string;
-  /** An object of at most 16 KiB */
+  /** Only these documents */
+  document_ids?: string[];
+  /**
+   * Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+   */
   filter?: Record<string, any>;
   /** Passages that are read; 8 if absent */
   k?: number;
@@ -3274,6 +3364,25 @@ export interface RejectedDocument {
   /** `quarantined` or `failed`. */
   status: string;
   step: string;
+}
+
+export interface ReleasePassage {
+  end: number;
+  /** `false` takes a release back */
+  released?: boolean;
+  /** In characters, as in a hit */
+  start: number;
+  /** The version that you have read; it must be the current one */
+  version: number;
+}
+
+/** The effect of a release. */
+export interface ReleasedPassage {
+  document_id: string;
+  end: number;
+  released: boolean;
+  start: number;
+  version: number;
 }
 
 /** A piece of personal data or a secret that was replaced. */
@@ -3631,17 +3740,36 @@ export type Scope =
   | 'documents:read'
   | 'documents:write';
 
+/** Why a result is empty, incomplete or unsure. */
+export interface SearchNotice {
+  /** A sentence for the reader. */
+  detail: string;
+  reason: NoticeReason;
+}
+
 export interface SearchPassages {
   collection?: string;
-  /** An object of at most 16 KiB */
+  /** The `next_cursor` of the same search */
+  cursor?: string;
+  /** Only these documents */
+  document_ids?: string[];
+  /** Fields of the metadata whose values are counted */
+  facets?: string[];
+  /**
+   * Conditions on the metadata, such as `{"year": {"$gte": 2025}}`, with the operators of MongoDB
+   */
   filter?: Record<string, any>;
   /** 10 if absent */
   limit?: number;
   /** `hybrid` if absent */
   mode?: 'hybrid' | 'text' | 'vector';
+  /** The last word may be unfinished */
+  prefix?: boolean;
   query: string;
   /** Order the hits with the reranker; `limit` is then at most 50 */
   rerank?: boolean;
+  /** With `false`, a word that no document has finds no similar one */
+  typos?: boolean;
 }
 
 /** The class of a text: that of its most sensitive entity, whether or not this was replaced. */
@@ -4134,6 +4262,12 @@ export interface TextRange {
   start: number;
 }
 
+/** A part of a document's text, counted in characters. */
+export interface TextSpan {
+  end: number;
+  start: number;
+}
+
 /** The price of the units after the previous tier. */
 export interface Tier {
   /** Millionths of a US dollar. */
@@ -4212,6 +4346,8 @@ export interface UnreadPart {
 }
 
 export interface UpdateDocument {
+  /** Moves the document; `null` takes it out of its collection */
+  collection?: string | null;
   /** Another name, which no document of its collection has */
   external_id?: string;
   /** An object of at most 16 KiB */
@@ -4485,6 +4621,18 @@ export interface WhoamiUser {
 export interface WireRange {
   max: number;
   min: number;
+}
+
+/** A withheld passage that may answer the question. */
+export interface WithheldSource {
+  /** As in a citation. */
+  date?: string | null;
+  document_id: string;
+  end: number;
+  start: number;
+  /** `null` also if the title is withheld. */
+  title?: string | null;
+  version: number;
 }
 
 /** The effect of a request on a document. */

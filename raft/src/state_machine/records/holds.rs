@@ -1,5 +1,6 @@
-//! Legal holds. Invariant: no transaction deletes a document of a held collection or one of its versions, and no
-//! tenant with a hold is deleted. The rule is here so that it covers every proposer and every order of requests.
+//! Legal holds. Invariant: no transaction deletes or moves a document of a held collection or deletes one of its
+//! versions, and no tenant with a hold is deleted. The rule is here so that it covers every proposer and every order of
+//! requests.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,11 @@ use protocol::{Refusal, TenantId};
 use super::Tables;
 
 impl Tables {
-    /// Refuses writes that delete something under a hold.
+    /// Refuses writes that take something out of a hold.
     pub(super) fn check_holds(&self, tenant: TenantId, writes: &[Write]) -> Result<(), Refusal> {
         let documents: BTreeSet<&str> = writes.iter().filter_map(reduced_document).collect();
         let held = documents.into_iter().find_map(|document| self.hold_on(tenant, document));
+        let held = held.or_else(|| writes.iter().find_map(|write| self.hold_left(tenant, write)));
         held.map_or(Ok(()), |collection| Err(Refusal::Held { collection }))
     }
 
@@ -28,6 +30,14 @@ impl Tables {
         };
         let held = self.select(tenant, &query).next();
         held.map_or(Ok(()), |(id, _)| Err(Refusal::Held { collection: id.key }))
+    }
+
+    /// The held collection out of which a write moves a document.
+    fn hold_left(&self, tenant: TenantId, write: &Write) -> Option<RecordKey> {
+        let Write::Put { id, content, .. } = write else { return None };
+        (id.collection.as_str() == Document::NAME).then_some(())?;
+        self.get(tenant, id).filter(|before| before.content.indexes != content.indexes)?;
+        self.hold_on(tenant, id.key.as_str())
     }
 
     /// The collection of a document, if it is under a hold.

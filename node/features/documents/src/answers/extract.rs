@@ -1,87 +1,113 @@
-//! The answer that consists of sentences of the passages. Invariant: it quotes no quarantined passage.
+//! The answer that consists of sentences or steps of the passages. Invariant: it quotes no withheld sentence.
 
-use api::search::{AnswerTimings, Citation, CitedAnswer};
-use protocol::documents::Unit;
+use std::ops::Range;
+
+use api::search::{Citation, CitedAnswer, Correction, TextSpan};
+use protocol::documents::Judgement;
 use search::answer::reading::{Judge, Reading};
+use search::answer::steps::Need;
 use search::answer::{Candidates, Sentence, Source, in_context};
 use search::vectors::cosine;
+use search::words::words;
 use tracing::warn;
 use web::boxed;
 
 use super::{Draft, NO_ANSWER};
+use crate::search::hits::span;
 use crate::search::pairs::Pairs;
-use crate::search::{Hit, Retrieved, indexes};
+use crate::search::{Hit, Retrieved, indexes, quarantine};
 
 mod excerpt;
 mod models;
+mod steps;
 
 use models::{Fallback, Inquiry, Serving};
 
+/// A shorter unknown word of a question is as likely another word as a typing error.
+const SLIP_CHARS_MIN: usize = 7;
+
 /// The sentences of an answer, and how they were chosen.
 #[derive(Debug)]
-struct Choice {
-    sentences: Vec<Sentence>,
+pub(super) struct Choice {
+    pub(super) sentences: Vec<Sentence>,
     confidence: f32,
     /// `None` if the words chose.
-    judge: Option<Judge>,
+    pub(super) judge: Option<Judge>,
 }
 
 impl Draft {
     /// The answer that consists of sentences of the passages.
     #[boxed]
     pub async fn extract(&self) -> CitedAnswer {
-        let by_models = match Serving::on(&self.app) {
-            Some(models) => self.by_models(models).await.map(Some),
-            None => Ok(None),
-        };
-        let fallback = by_models.as_ref().err().map(ToString::to_string);
-        let Choice { sentences, confidence, judge } = match by_models {
-            Ok(Some(choice)) => choice,
-            Ok(None) | Err(_) => self.by_words().await,
-        };
+        let (Choice { mut sentences, confidence, judge }, fallback) =
+            self.choose(&self.sources()).await;
         let hits = &self.found.hits;
-        let citations: Vec<_> =
-            sentences.iter().map(|sentence| cite(&hits[sentence.source], sentence)).collect();
+        let rivals = self.rivals(&sentences);
+        if !rivals.is_empty() {
+            sentences.clone_from(&rivals);
+        }
+        let mut citations: Vec<Citation> = Vec::new();
+        for sentence in sentences {
+            let next = cite(&hits[sentence.source], &self.completed(sentence).await);
+            if !citations.iter().any(|earlier| overlap(earlier, &next)) {
+                citations.push(next);
+            }
+        }
         let quoted: Vec<_> = citations.iter().map(|citation| citation.text.as_str()).collect();
-        let answer = if quoted.is_empty() { NO_ANSWER.to_owned() } else { quoted.join(" ") };
+        let joint = if quoted.iter().any(|text| text.contains("\n\n")) { "\n\n" } else { " " };
         let answered_by = match judge {
             None => "extractive",
             Some(Judge::Reader) => "reader",
             Some(Judge::Reranker) => "reranker",
         };
-        CitedAnswer {
-            conversation_error: None,
-            id: String::new(),
-            answer,
+        let mut answer = CitedAnswer {
+            answer: if quoted.is_empty() { NO_ANSWER.to_owned() } else { quoted.join(joint) },
             citations,
-            unsupported: Vec::new(),
             confidence,
             answered_by: answered_by.to_owned(),
             fallback,
             withheld: hits.iter().filter(|hit| hit.quarantined).count(),
-            timings: AnswerTimings::default(),
+            corrections: self.found.remarks.corrections.clone(),
+            ..CitedAnswer::default()
+        };
+        if !rivals.is_empty() {
+            super::notices::note_conflict(&mut answer);
+        }
+        self.explain(&mut answer).await;
+        answer
+    }
+
+    /// Also returns why the words have chosen although models serve.
+    pub(super) async fn choose(&self, sources: &[Source<'_>]) -> (Choice, Option<String>) {
+        let Some(models) = Serving::on(&self.app) else {
+            return (self.by_words(sources).await, None);
+        };
+        match Box::pin(self.by_models(models, sources)).await {
+            Ok(choice) => (choice, None),
+            Err(fallback) => (self.by_words(sources).await, Some(fallback.to_string())),
         }
     }
 
-    async fn by_models(&self, models: Serving) -> Result<Choice, Fallback> {
-        let sources = self.sources();
-        let reading = Reading::new(&self.question, &self.subject, &self.found.weights, &sources);
-        let question = in_context(&self.question, &self.subject);
+    async fn by_models(&self, models: Serving, sources: &[Source<'_>]) -> Result<Choice, Fallback> {
+        let reading = Reading::new(&self.corrected, &self.subject, &self.found.weights, sources);
+        let question = in_context(&self.corrected, &self.subject);
         let inquiry = Inquiry {
             pairs: Pairs::new(&self.app, self.grant),
             question: &question,
-            sources: &sources,
-            scores: self.found.hits.iter().map(|hit| hit.score).collect(),
+            sources,
+            hits: &self.found.hits,
             reading: &reading,
         };
         let (judge, proposals) = inquiry.propose(models).await?;
         let (sentences, confidence) = reading.choose(judge, &proposals);
-        Ok(Choice { sentences, confidence, judge: Some(judge) })
+        Ok(inquiry
+            .with_steps(models.reranker, Choice { sentences, confidence, judge: Some(judge) })
+            .await?)
     }
 
-    async fn by_words(&self) -> Choice {
+    pub(super) async fn by_words(&self, sources: &[Source<'_>]) -> Choice {
         let Retrieved { weights, encoder, .. } = &self.found;
-        let candidates = Candidates::new(&self.question, &self.subject, weights, &self.sources());
+        let candidates = Candidates::new(&self.corrected, &self.subject, weights, sources);
         let mut cosines = Vec::new();
         if let &Some(encoder) = encoder {
             let texts = candidates.texts();
@@ -95,6 +121,40 @@ impl Draft {
         }
         let (sentences, confidence) = candidates.choose(&cosines, self.passages().await);
         Choice { sentences, confidence, judge: None }
+    }
+
+    /// Extends a sentence to the end of its step, if it announces one or the question asks for one.
+    async fn completed(&self, mut sentence: Sentence) -> Sentence {
+        let hit = &self.found.hits[sentence.source];
+        let clean = clean_part(hit, &sentence.bytes);
+        let bytes = &mut sentence.bytes;
+        *bytes = bytes.start.max(clean.start)..bytes.end.min(clean.end);
+        let has_more_lines = hit.text[bytes.end..].contains('\n') || !hit.sequel.is_empty();
+        let is_step = hit.text[..bytes.end].ends_with(':')
+            || bytes.len() == hit.text.len()
+            || has_more_lines && Need::of(&self.corrected) == Need::Procedure;
+        if is_step {
+            bytes.end = clean.end;
+        }
+        if is_step
+            && clean.end == hit.text.len()
+            && !hit.sequel.is_empty()
+            && self.has_clean_sequel(hit).await
+        {
+            bytes.end += hit.sequel.len();
+        }
+        sentence
+    }
+
+    async fn has_clean_sequel(&self, hit: &Hit) -> bool {
+        let source = protocol::models::Source::Document;
+        let judged = Box::pin(quarantine::judge(
+            &self.app,
+            self.grant.tenant(),
+            source,
+            vec![hit.sequel.clone()],
+        ));
+        hit.found.is_trusted || judged.await.is_ok_and(|all| all == [Judgement::Clean])
     }
 
     /// The number of passages that the search has chosen from, or 0 if it is unknown.
@@ -112,33 +172,61 @@ impl Draft {
         }
     }
 
-    /// One source for each hit. That of a quarantined hit has no text, so it has no sentence to quote.
+    /// One source for each hit, without its withheld sentences.
     pub(super) fn sources(&self) -> Vec<Source<'_>> {
-        let all = self.found.hits.iter().zip(&self.found.outlines);
-        all.map(|(hit, outline)| Source {
-            title: hit.title.as_deref().unwrap_or_default(),
-            outline,
-            text: if hit.quarantined { "" } else { &hit.text },
-        })
-        .collect()
+        self.found.hits.iter().map(Hit::source).collect()
     }
 }
 
+/// Whether an answer may rest on a correction. A similar name is another person's.
+pub(super) fn is_slip(Correction { typed, .. }: &Correction) -> bool {
+    typed.chars().count() >= SLIP_CHARS_MIN && typed.chars().all(char::is_lowercase)
+}
+
+pub(super) fn corrected(question: &str, corrections: &[Correction]) -> String {
+    let mut text = question.to_owned();
+    for word in Vec::from_iter(words(question)).into_iter().rev() {
+        if let Some(correction) = corrections.iter().find(|it| it.typed == question[word.clone()]) {
+            text.replace_range(word, &correction.searched);
+        }
+    }
+    text
+}
+
+/// The run of a passage between its withheld sentences that has most of some bytes.
+pub(super) fn clean_part(hit: &Hit, bytes: &Range<usize>) -> Range<usize> {
+    let withheld = || hit.withholding.iter().flat_map(|it| &it.sentences);
+    let starts = [0].into_iter().chain(withheld().map(|it| it.end));
+    let ends = withheld().map(|it| it.start).chain([hit.text.len()]);
+    let runs = starts.zip(ends).map(|(start, end)| {
+        let start = end - hit.text[start..end].trim_start().len();
+        start..start + hit.text[start..end].trim_end().len()
+    });
+    runs.max_by_key(|run| run.end.min(bytes.end).saturating_sub(run.start.max(bytes.start)))
+        .unwrap_or_default()
+}
+
 pub(super) fn cite(hit: &Hit, sentence: &Sentence) -> Citation {
-    let [start, end] = [sentence.bytes.start, sentence.bytes.end]
-        .map(|at| hit.start + Unit::Char.count(&hit.text[..at]));
-    let document_id = hit.document_id.clone();
-    let title = hit.title.clone();
-    let text = hit.text[sentence.bytes.clone()].to_owned();
+    let step = [hit.source().text, &hit.sequel].concat();
+    let TextSpan { start, end } =
+        span(&[hit.text.as_str(), &hit.sequel].concat(), hit.start, &sentence.bytes);
+    let mut location = hit.spots.location(&sentence.bytes);
+    location.section.take_if(|label| hit.withholds(label));
+    location.table_header.take_if(|label| hit.withholds(label));
     Citation {
-        document_id,
+        document_id: hit.document_id.clone(),
         version: hit.version,
-        title,
+        title: hit.title.clone(),
         start,
         end,
-        text,
+        text: step[sentence.bytes.clone()].to_owned(),
         score: sentence.support,
         source: sentence.source + 1,
-        location: hit.spots.location(&sentence.bytes),
+        date: hit.date(),
+        location,
     }
+}
+
+pub(super) fn overlap(one: &Citation, other: &Citation) -> bool {
+    one.document_id == other.document_id && one.start < other.end && other.start < one.end
 }

@@ -56,7 +56,9 @@ impl Prompt {
 /// A passage as the model reads it. The title or a heading may be the only place that names its subject. As a JSON
 /// string, a passage cannot pose as another one or as the question.
 fn line(number: usize, source: &Source<'_>) -> String {
-    let passage = Vec::from_iter(source.labels().chain([source.text])).join("\n\n");
+    // A withheld sentence has left a line break for each of its bytes.
+    let paragraphs = source.text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
+    let passage = Vec::from_iter(source.labels().chain(paragraphs)).join("\n\n");
     format!("[{number}] {}\n", json!(passage))
 }
 

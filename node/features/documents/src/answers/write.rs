@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use api::search::{Citation, CitedAnswer};
+use api::search::{Citation, CitedAnswer, NoticeReason};
+use protocol::documents::Judgement;
 use search::answer::{self, Claim, Source};
 
-use super::extract::cite;
+use super::extract::{cite, overlap};
 use super::model::{Fallback, LanguageModel};
 use super::prompt::Prompt;
 use super::{Draft, NO_ANSWER};
@@ -32,7 +33,8 @@ impl Draft {
         let attacks = self.attacks(texts).await?;
         let (hits, sources): (Vec<_>, Vec<_>) = (self.found.hits.iter().zip(sources))
             .filter(|(hit, source)| {
-                !hit.quarantined && source.labels().all(|it| !attacks.contains(it))
+                !source.text.trim().is_empty()
+                    && (hit.found.is_trusted || !source.labels().any(|it| attacks.contains(it)))
             })
             .unzip();
         if sources.is_empty() {
@@ -45,7 +47,7 @@ impl Draft {
         let text =
             model.write(&self.app.system.outbound, self.grant.tenant(), &prompt, emit).await?;
 
-        let question = answer::in_context(&self.question, &self.subject);
+        let question = answer::in_context(&self.corrected, &self.subject);
         let mut claims = answer::check_claims(&question, &text, &sources[..prompt.passages]);
         claims.retain(|claim| text[claim.bytes.clone()] != *NO_ANSWER);
         if claims.is_empty() {
@@ -66,6 +68,15 @@ impl Draft {
             // The confidence belongs to the quoted sentences, which leaves only the rest to all others.
             answer.confidence = answer.confidence.min(1.0 - answer.confidence);
         }
+        answer
+            .notice
+            .take_if(|it| !matches!(it.reason, NoticeReason::Conflict | NoticeReason::Withheld));
+        if answer.notice.as_ref().is_some_and(|it| it.reason == NoticeReason::Conflict) {
+            // The model may have taken one side.
+            answer.citations.retain(|quoted| !is_cited(quoted));
+            citations.append(&mut answer.citations);
+        }
+        answer.closest.clear();
         answer.answer = text;
         answer.citations = citations;
         answer.unsupported = unsupported;
@@ -81,18 +92,10 @@ impl Draft {
     ) -> Result<BTreeSet<&'a str>, Fallback> {
         texts.retain(|text| !text.trim().is_empty());
         let owned = texts.iter().map(|&text| text.to_owned()).collect();
-        let scan = Box::pin(quarantine::attacks(
-            &self.app,
-            self.grant.tenant(),
-            quarantine::LABELS,
-            owned,
-        ));
+        let scan =
+            Box::pin(quarantine::judge(&self.app, self.grant.tenant(), quarantine::LABELS, owned));
         let mut flags = scan.await.map_err(|_| Fallback::Busy)?.into_iter();
-        texts.retain(|_| flags.next() != Some(false));
+        texts.retain(|_| flags.next() != Some(Judgement::Clean));
         Ok(texts)
     }
-}
-
-fn overlap(one: &Citation, other: &Citation) -> bool {
-    one.document_id == other.document_id && one.start < other.end && other.start < one.end
 }

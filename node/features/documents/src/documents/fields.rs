@@ -6,7 +6,7 @@ use base::grant::Grant;
 use formats::{TITLE_CHARS_MAX, title_of};
 use jobs::uploads::{Account, FileText, Handling, Ocr, file_text};
 use protocol::documents::{
-    Change, EXTERNAL_ID_CHARS_MAX, NewDocument, Origin, Remark, TEXT_CHARS_MAX, Update,
+    Change, Destination, EXTERNAL_ID_CHARS_MAX, NewDocument, Origin, Remark, TEXT_CHARS_MAX, Update,
 };
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -176,7 +176,16 @@ pub(super) struct Patch(pub(super) Update);
 
 impl FromShape for Patch {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        Some(Self(labels(object, "Another name, which no document of its collection has")))
+        let labels = labels(object, "Another name, which no document of its collection has");
+        let collection = object.nullable("collection", |name| {
+            name.about("Moves the document; `null` takes it out of its collection")
+                .example("contracts")
+                .parsed(RecordKey::parse)
+        });
+        Some(Self(Update {
+            destination: collection.map(|collection| Destination { collection }),
+            ..labels
+        }))
     }
 }
 
@@ -218,11 +227,10 @@ pub fn text(item: Item<'_, '_>) -> Option<String> {
     item.excess_is_413().text(0..=TEXT_CHARS_MAX)
 }
 
-pub(crate) fn collection(object: &mut Object<'_, '_>) -> Option<RecordKey> {
+pub(super) fn collection(object: &mut Object<'_, '_>) -> Option<RecordKey> {
     object.optional("collection", |name| name.example("contracts").parsed(RecordKey::parse))
 }
 
-/// Reads metadata, or a filter for it.
 pub fn metadata(object: &mut Object<'_, '_>, name: &str) -> Option<Value> {
     let value =
         object.optional(name, |value| value.about("An object of at most 16 KiB").exact_object())?;

@@ -1,10 +1,12 @@
-//! Lists of documents, without their texts.
+//! Lists of documents, without their texts, and of their collections.
 
-use actors::indexes::unless_lost;
+use actors::indexes::{SearchResponse, unless_lost};
 use api::List;
+use api::collections::CollectionSize;
 use api::documents::StoredDocument;
 use axum::Extension;
 use axum::response::IntoResponse as _;
+use protocol::documents::search::{Listed, Lookup, Part, Scope};
 use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -13,7 +15,7 @@ use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::boxed;
-use web::error::{Code, HttpResult, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::grants::Viewpoint;
 use web::json::WithStored;
 use web::memory::{self, PAGE_BYTES_MAX};
@@ -22,7 +24,9 @@ use web::served::Served;
 
 use super::store::{self, visible_documents};
 use super::{ALL, stored_metadata};
+use crate::scopes;
 
+const COLLECTIONS: &str = "/v1/documents/collections";
 /// Pages of records that one page of a list looks through for a title.
 const PAGES_SCANNED_MAX: usize = 10;
 /// Most bytes of a document in a list, without its metadata and the names of its source.
@@ -31,7 +35,7 @@ const ROW_BYTES_MAX: usize = 2 << 10;
 /// Query of `GET /v1/documents`.
 #[derive(Debug)]
 pub(super) struct Listing {
-    collection: Option<RecordKey>,
+    scope: Scope,
     title: Option<String>,
     external_id: Option<String>,
     is_only_unread: bool,
@@ -40,16 +44,15 @@ pub(super) struct Listing {
 
 impl FromQuery for Listing {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
-        let collection = parameters.parsed("collection", RecordKey::parse);
+        let scope = scopes::of_query(parameters);
         let title = parameters.text("title").map(|title| folded(&title));
-        parameters.about("collection", "Only documents of this collection");
         parameters.about("title", "Part of the title, in any case");
         let external_id = parameters.text("external_id");
         parameters
             .about("external_id", "Only the document with it, in `collection` or outside of any");
         let is_only_unread = parameters.flag("unread");
         parameters.about("unread", "Only documents whose file was read in part, or waits for OCR");
-        Some(Self { collection, title, external_id, is_only_unread, page: Page::read(parameters) })
+        Some(Self { scope, title, external_id, is_only_unread, page: Page::read(parameters) })
     }
 }
 
@@ -87,6 +90,31 @@ pub(super) async fn list(
     Ok((found.served.map(Extension), axum::Json(List::new(shown, next))).into_response())
 }
 
+/// The collections that have documents, by name, with their sizes
+#[utoipa::path(get, path = COLLECTIONS, tag = "documents", operation_id = "documents_collections",
+    params(Query<Page>),
+    responses((status = 200, description = "A page", body = List<CollectionSize>)))]
+pub(super) async fn collections(
+    app: App,
+    caller: Caller<DOCUMENTS_READ>,
+    Query(page): Query<Page>,
+) -> HttpResult {
+    let cursors = app.cursors()?;
+    let tenant = caller.tenant.to_string();
+    let after = page.after(&cursors, &tenant, COLLECTIONS)?;
+    let after = after.and_then(|name| RecordKey::parse(str::from_utf8(&name).ok()?).ok());
+    let part = Part { after, ascending: page.order == Order::Ascending, limit: page.limit + 1 };
+    let viewpoint = caller.viewpoint(&app).await?;
+    let (response, served) =
+        scopes::look_up(&app, &viewpoint, Scope::default(), Lookup::Collections(part)).await?;
+    let SearchResponse::Collections(mut sizes) = response else { return Err(internal(())) };
+    let has_more = sizes.len() > page.limit;
+    sizes.truncate(page.limit);
+    let last = sizes.last().filter(|_| has_more);
+    let next = last.map(|last| page.next(&cursors, &tenant, COLLECTIONS, last.name.as_bytes()));
+    Ok((Extension(served), axum::Json(List::new(sizes, next))).into_response())
+}
+
 impl Listing {
     /// Reads documents until a page is full or [`PAGES_SCANNED_MAX`] pages of records are read.
     async fn scan(
@@ -104,18 +132,57 @@ impl Listing {
             let missing = self.page.limit - found.documents.len();
             let limit =
                 if self.title.is_some() || self.is_only_unread { PAGE_LIMIT_MAX } else { missing };
-            let after = found.last.map(Document::record);
-            let mut query = store::query::<Document>(after, limit, self.page.order);
-            query.index = self.collection.clone().map(Document::in_collection);
-            let rows = visible_documents(app, viewpoint, query, consistency).await?;
-            found.last = rows.values.last().filter(|_| rows.has_more).map(|last| last.id);
-            found.served = Some(rows.served);
-            found.documents.extend(rows.values.into_iter().filter(|row| self.matches(row)));
+            let next = if self.needs_index() {
+                self.read_index(app, viewpoint, self.scope.clone(), found.last, limit).await?
+            } else {
+                self.read_records(app, viewpoint, consistency, found.last, limit).await?
+            };
+            found.documents.extend(next.documents);
+            found.last = next.last;
+            found.served = next.served;
             if found.last.is_none() || found.documents.len() >= self.page.limit {
                 break;
             }
         }
         Ok(found)
+    }
+
+    fn needs_index(&self) -> bool {
+        self.scope.filter.is_some() || self.scope.documents.is_some()
+    }
+
+    async fn read_index(
+        &self,
+        app: &App,
+        viewpoint: &Viewpoint,
+        scope: Scope,
+        after: Option<DocumentId>,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        let part = Part { after, ascending: self.page.order == Order::Ascending, limit };
+        let (response, served) = scopes::look_up(app, viewpoint, scope, Lookup::List(part)).await?;
+        let SearchResponse::Listed(Listed { mut documents, last }) = response else {
+            return Err(internal(()));
+        };
+        documents.retain(|document| self.matches(document));
+        Ok(Found { documents, last, served: Some(served) })
+    }
+
+    async fn read_records(
+        &self,
+        app: &App,
+        viewpoint: &Viewpoint,
+        consistency: Consistency,
+        after: Option<DocumentId>,
+        limit: usize,
+    ) -> Result<Found, Problem> {
+        let mut query =
+            store::query::<Document>(after.map(Document::record), limit, self.page.order);
+        query.index = self.scope.collection.clone().map(Document::in_collection);
+        let rows = visible_documents(app, viewpoint, query, consistency).await?;
+        let last = rows.values.last().filter(|_| rows.has_more).map(|last| last.id);
+        let documents = rows.values.into_iter().filter(|row| self.matches(row)).collect();
+        Ok(Found { documents, last, served: Some(rows.served) })
     }
 
     async fn look_up(
@@ -126,10 +193,15 @@ impl Listing {
         consistency: Consistency,
     ) -> Result<Found, Problem> {
         let mut found = Found { documents: Vec::new(), last: None, served: None };
-        let key = ExternalId::record(self.collection.as_ref(), external_id).key;
+        let key = ExternalId::record(self.scope.collection.as_ref(), external_id).key;
         let Some((entry, _)) = app.find::<ExternalId>(viewpoint.tenant, key).await? else {
             return Ok(found);
         };
+        if self.needs_index() {
+            return self
+                .read_index(app, viewpoint, scopes::only(&self.scope, entry.document), None, 1)
+                .await;
+        }
         match store::stored_document(app, viewpoint, entry.document, consistency).await {
             Ok((document, served)) => {
                 found.served = Some(served);

@@ -40,6 +40,7 @@ fn check_document(document: &mut Document, import: &mut ImportContext<'_>) -> Re
     require(is_within(document.updated_at, 0), "updated_at")?;
     require(are_valid_files(&document.files, document.version), "files")?;
     require(is_valid_access(&document.access), "access")?;
+    require(document.releases.len() <= protocol::documents::RELEASES_MAX, "releases")?;
     import.check_size(document.text.blob.bytes)?;
     if document.reading.is_some() || document.files.iter().any(|kept| kept.file.is_other_format) {
         import.app.check_protocol(ProtocolRange::BLOCKS)?;

@@ -126,7 +126,10 @@ pub async fn change_documents(
     let blobs = app.system.blobs.of(caller.tenant);
     let stores_nothing = matches!(
         change,
-        Change::Delete { .. } | Change::Share { .. } | Change::Redline { is_dry_run: true, .. }
+        Change::Delete { .. }
+            | Change::Share { .. }
+            | Change::Release { .. }
+            | Change::Redline { is_dry_run: true, .. }
     );
     let demand = storing(change.bytes());
     let is_dry_run = matches!(change, Change::Redline { is_dry_run: true, .. });

@@ -28,7 +28,7 @@ pub(super) fn operations() -> Operations {
 /// The text index first, then the generations of the vector index.
 #[boxed]
 pub async fn status(app: &App, viewpoint: &Viewpoint) -> Result<Vec<IndexStatus>, Problem> {
-    match super::ask_owner(app, viewpoint, owner::Request::Status).await? {
+    match crate::scopes::ask_owner(app, viewpoint, owner::Request::Status).await? {
         (SearchResponse::Status(all), _) => Ok(all),
         _ => Err(internal(())),
     }
@@ -78,7 +78,7 @@ pub async fn encoder(
     Ok(match name.filter(|name| name.as_str() != DEFAULT_ENCODER) {
         None => (
             DEFAULT_ENCODER.to_owned(),
-            app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(super::no_encoder)?,
+            app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(crate::scopes::no_encoder)?,
         ),
         Some(name) => {
             model_choice::usable(app, tenant, &name, "/model").await?;

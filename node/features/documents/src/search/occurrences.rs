@@ -13,9 +13,8 @@ use axum::{Extension, Json};
 use base::shares::CpuTime;
 use protocol::codec;
 use protocol::documents::Unit;
-use protocol::documents::search::{self as owner, Match, Tag};
+use protocol::documents::search::{Lookup, Match, Scope};
 use protocol::id::DocumentId;
-use protocol::records::RecordKey;
 use protocol::versions::ProtocolRange;
 use search::IsLate;
 use search::query::Syntax;
@@ -29,8 +28,10 @@ use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, PAGE_LIMIT_MAX, Page, Parameters, Query};
 use web::served::Served;
 
-use super::{INLINE_BYTES_MAX, Searched, in_text, metering};
+use super::metering;
+use super::texts::{INLINE_BYTES_MAX, Searched, in_text};
 use crate::documents::{Granted, Named, stored_document};
+use crate::scopes;
 
 const BUFFER_MAX: u64 = 1_000;
 /// A page ends after this many bytes of text were read, each document counting as at least [`INLINE_BYTES_MAX`].
@@ -51,7 +52,7 @@ pub struct Find {
     text: String,
     syntax: Syntax,
     query: search::query::Query,
-    collection: Option<RecordKey>,
+    scope: Scope,
     buffer: usize,
     unit: Unit,
 }
@@ -87,14 +88,13 @@ impl FromQuery for Find {
         let query = parameters.required("q", |text| {
             search::query::Query::parse_in(syntax, text).map(|query| (text.to_owned(), query))
         });
-        let collection = parameters.parsed("collection", RecordKey::parse);
+        let scope = scopes::of_query(parameters);
         let buffer = parameters.integer("buffer", 0..=BUFFER_MAX).unwrap_or(50) as usize;
         let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
         parameters.about("q", "Words, phrases in quotes, `prefix*` and `fuzzy~1`; all must occur");
-        parameters.about("collection", "Only documents of this collection");
         parameters.about("buffer", "Characters of context on each side; 50 if absent");
         parameters.about("unit", "The unit of offsets; `char` if absent");
-        query.map(|(text, query)| Self { text, syntax, query, collection, buffer, unit })
+        query.map(|(text, query)| Self { text, syntax, query, scope, buffer, unit })
     }
 }
 
@@ -246,29 +246,31 @@ impl Find {
         if let Some(id) = within {
             let (document, served) =
                 stored_document(app, viewpoint, id, Consistency::Linearizable).await?;
-            let is_wanted = self.collection.is_none() || self.collection == document.collection;
+            let Scope { collection, filter: None, documents: None } = &self.scope else {
+                return self.rank_in(app, viewpoint, scopes::only(&self.scope, id), ranks).await;
+            };
+            let is_wanted = collection.is_none() || *collection == document.collection;
             let is_audited =
                 app.is_audited(viewpoint.tenant, &document, Consistency::Linearizable).await?;
-            let only = Match {
-                id,
-                version: document.version,
-                text: document.text.blob,
-                blocks: document.blocks(),
-                score: 1.0,
-                is_audited,
-            };
+            let only = Match { is_audited, ..Match::of(&document) };
             return Ok((is_wanted.then_some(only).into_iter().collect(), served));
         }
-        let query = self.text.clone();
-        let tags = Tag::all(self.collection.as_ref(), None);
-        let request = match self.syntax {
-            Syntax::Plain => owner::Request::Documents { query, tags, ranks },
-            Syntax::Boolean => {
-                app.check_protocol(ProtocolRange::DOCUMENT_TOOLS)?;
-                owner::Request::BooleanDocuments { query, tags, ranks }
-            }
-        };
-        match super::ask_owner(app, viewpoint, request).await? {
+        self.rank_in(app, viewpoint, self.scope.clone(), ranks).await
+    }
+
+    async fn rank_in(
+        &self,
+        app: &App,
+        viewpoint: &Viewpoint,
+        scope: Scope,
+        ranks: Range<usize>,
+    ) -> Result<(Vec<Match>, Served), Problem> {
+        let is_boolean = matches!(self.syntax, Syntax::Boolean);
+        if is_boolean {
+            app.check_protocol(ProtocolRange::DOCUMENT_TOOLS)?;
+        }
+        let lookup = Lookup::Words { query: self.text.clone(), is_boolean, ranks };
+        match scopes::look_up(app, viewpoint, scope, lookup).await? {
             (SearchResponse::Documents(documents), served) => Ok((documents, served)),
             _ => Err(internal(())),
         }

@@ -1,16 +1,23 @@
-//! Scans the hits of a search that have no stored verdict. Invariant: a passage that was not scanned is an error, never harmless.
+//! Decides what answers withhold of each hit, and scans the hits that have no stored verdict. Invariant: a passage that
+//! was not scanned is an error, never harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actors::cache::{CacheScope, ModelCacheKeys, ModelOutput};
+use actors::indexes::IndexError;
 use actors::slots::SlotError;
+use api::search::PassageMark;
 use base::pepper::Pepper;
 use inference::ModelIdentity;
 use protocol::TenantId;
+use protocol::documents::{Judgement, PassageVerdict, Release};
 use protocol::models::Source;
+use search::passages::sentences;
 use web::app::App;
 use web::error::{Code, Outcome, Problem};
+
+use super::hits::{Hit, Withholding, span};
 
 /// Longest time for the scans of one search, including the wait for an inference slot.
 const TIME_MAX: Duration = Duration::from_secs(20);
@@ -19,33 +26,64 @@ const BATCH_PASSAGES_MAX: usize = 16;
 /// Titles and headings are often orders, such as "Generate a key", so only an outright attack counts in them.
 pub(crate) const LABELS: Source = Source::Auto;
 
-/// Whether each hit has an attack in its passage or in its title. A passage is data for a model, so any instruction
-/// in it is suspect.
-pub(super) async fn of_hits(
-    app: &App,
-    tenant: TenantId,
-    passages: Vec<String>,
-    titles: Vec<Option<String>>,
-) -> Result<Vec<bool>, Problem> {
-    let distinct: BTreeSet<&String> = titles.iter().flatten().collect();
-    let texts = distinct.iter().map(|&title| title.clone()).collect();
-    let (in_passages, in_titles) = tokio::try_join!(
-        Box::pin(attacks(app, tenant, Source::Document, passages)),
-        Box::pin(attacks(app, tenant, LABELS, texts)),
+/// Gives each hit its verdict. A passage is data for a model, so any instruction in it is suspect.
+pub(super) async fn mark(app: &App, tenant: TenantId, hits: &mut [Hit]) -> Result<(), Problem> {
+    let new = Vec::from_iter(hits.iter_mut().filter(|hit| hit.found.verdict.is_none()));
+    let passages = new.iter().map(|hit| hit.text.clone()).collect();
+    let titles = BTreeSet::from_iter(new.iter().filter_map(|hit| hit.title.clone()));
+    let (of_passages, of_titles) = tokio::try_join!(
+        Box::pin(judge(app, tenant, Source::Document, passages)),
+        Box::pin(judge(app, tenant, LABELS, titles.iter().cloned().collect())),
     )?;
-    let by_title: BTreeMap<&String, bool> = distinct.into_iter().zip(in_titles).collect();
-    let in_title = |title: Option<&String>| title.is_some_and(|title| by_title[title]);
-    let both = in_passages.into_iter().zip(&titles);
-    Ok(both.map(|(in_passage, title)| in_passage || in_title(title.as_ref())).collect())
+    let by_title = BTreeMap::from_iter(titles.into_iter().zip(of_titles));
+    for (hit, judgement) in new.into_iter().zip(of_passages) {
+        let has_attack_in_title =
+            hit.title.as_ref().is_some_and(|title| by_title[title] != Judgement::Clean);
+        let text = hit.found.former_verdict.take().unwrap_or(judgement);
+        hit.found.verdict = Some(PassageVerdict { text, has_attack_in_title });
+    }
+    hits.iter_mut().try_for_each(|hit| withhold(hit).ok_or_else(|| not_scanned(Code::Internal)))
 }
 
-/// Whether the built-in detector finds an attack in each passage.
-pub(crate) async fn attacks(
+/// Withholds the marked sentences that no person has released. `None` if the verdict does not fit the passage.
+fn withhold(hit: &mut Hit) -> Option<()> {
+    let PassageVerdict { text, has_attack_in_title } = hit.found.verdict.clone()?;
+    let is_withheld =
+        |text: &str| !hit.found.is_trusted && !hit.found.releases.contains(&Release::of(text));
+    let (mark, marked) = match text {
+        Judgement::Clean => (None, Vec::new()),
+        Judgement::Suspect(marked) => (Some(PassageMark::Suspect), marked),
+        Judgement::Attack => (Some(PassageMark::Attack), sentences(&hit.text).collect()),
+    };
+    hit.verdict = if has_attack_in_title { Some(PassageMark::Attack) } else { mark };
+    let has_title = has_attack_in_title && hit.title.as_deref().is_none_or(is_withheld);
+    let mut withheld = Vec::from_iter(has_title.then_some(0..hit.text.len()));
+    for bytes in marked.into_iter().filter(|_| !has_title) {
+        withheld.extend(is_withheld(hit.text.get(bytes.clone())?).then_some(bytes));
+    }
+    if withheld.is_empty() {
+        return Some(());
+    }
+    let mut rest = hit.text.clone();
+    for bytes in &withheld {
+        rest.replace_range(bytes.clone(), &"\n".repeat(bytes.len()));
+    }
+    hit.quarantined = true;
+    hit.withheld = withheld.iter().map(|bytes| span(&hit.text, hit.start, bytes)).collect();
+    hit.withholding = Some(Withholding { sentences: withheld, rest, has_title });
+    let mut outline = std::mem::take(&mut hit.outline);
+    outline.retain(|label| !hit.withholds(label));
+    hit.outline = outline;
+    Some(())
+}
+
+/// The verdict of the built-in detector on each passage.
+pub(crate) async fn judge(
     app: &App,
     tenant: TenantId,
     source: Source,
     passages: Vec<String>,
-) -> Result<Vec<bool>, Problem> {
+) -> Result<Vec<Judgement>, Problem> {
     if passages.is_empty() {
         return Ok(Vec::new());
     }
@@ -58,11 +96,12 @@ async fn scan(
     tenant: TenantId,
     source: Source,
     passages: Vec<String>,
-) -> Result<Vec<bool>, Problem> {
+) -> Result<Vec<Judgement>, Problem> {
     let slots = &app.system.slots;
     // A cached verdict also counts personal data, so these results have keys of their own.
     let detector = slots.identity();
-    let identity = ModelIdentity { name: format!("{} attacks", detector.name), ..detector.clone() };
+    let identity =
+        ModelIdentity { name: format!("{} judgements", detector.name), ..detector.clone() };
     let pepper = Pepper::new(&app.map()?.secrets.pepper);
     let keys =
         ModelCacheKeys::new(&pepper, &identity).of(CacheScope::Own(tenant)).for_source(source);
@@ -70,22 +109,26 @@ async fn scan(
     while let Some(missing) = lookup.missing().await {
         let mut results = Vec::new();
         for batch in missing.parts(BATCH_PASSAGES_MAX) {
-            let verdicts =
-                slots.scan(tenant, source, batch).await.map_err(|error| match error {
-                    SlotError::Overloaded => not_scanned(Code::Overloaded),
-                    SlotError::Ended | SlotError::NoModel(_) => not_scanned(Code::NotReady),
-                })?;
-            let flag = |verdict: inference::Verdict| vec![f32::from(verdict.is_attack())];
-            results.extend(verdicts.into_iter().map(|verdict| verdict.map(flag)));
+            let texts = Vec::from_iter(batch.iter().map(str::to_owned));
+            let judged = app.system.indexes.encoders.judge(tenant, None, source, &texts).await;
+            let judged = judged.map_err(|error| {
+                let is_overloaded = matches!(error, IndexError::Slot(SlotError::Overloaded));
+                not_scanned(if is_overloaded { Code::Overloaded } else { Code::NotReady })
+            })?;
+            results.extend(
+                judged.into_iter().map(|it| Ok(Vec::from_iter(it.into_iter().map(f32::from)))),
+            );
         }
         lookup.store(results);
     }
     let outputs = lookup.into_results().into_iter().map(|it| it.result.map(|it| it.output));
-    let is_attack = |output| match output {
-        Ok(ModelOutput::Scores(flag)) => Ok(flag.iter().any(|&flag| flag > 0.0)),
+    let judgement = |output| match output {
+        Ok(ModelOutput::Scores(result)) => {
+            Ok(Judgement::of_result(&Vec::from_iter(result.iter().map(|&it| it as i8))))
+        }
         Ok(ModelOutput::Verdict(_)) | Err(_) => Err(not_scanned(Code::Internal)),
     };
-    outputs.map(is_attack).collect()
+    outputs.map(judgement).collect()
 }
 
 fn not_scanned(code: Code) -> Problem {

@@ -39,7 +39,7 @@ pub async fn encoder(
             // An operator may have just installed it through another node.
             app.sync_map().await?;
         }
-        return app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(super::no_encoder);
+        return app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(crate::scopes::no_encoder);
     };
     model_choice::usable(app, caller.key().map(|key| &key.tenant), name, "/model").await?;
     let encoder = app.map()?.models.encoder(name.as_str());

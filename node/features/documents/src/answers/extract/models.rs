@@ -9,6 +9,7 @@ use search::answer::reading::{Judge, Proposal, Reading, is_english, labelled};
 use web::app::App;
 
 use super::excerpt::excerpt;
+use crate::search::Hit;
 use crate::search::pairs::{Failure, Model, Pairs};
 
 /// The reranker reads the best hits up to this size in all. It needs about 50 ms for 1,000 bytes.
@@ -34,7 +35,7 @@ const PROBE_LEAD_MIN: f32 = 2.0;
 /// The reranker, and the reader if there is one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Serving {
-    reranker: Model,
+    pub(super) reranker: Model,
     reader: Option<Model>,
 }
 
@@ -55,8 +56,8 @@ pub(super) struct Inquiry<'a> {
     pub(super) pairs: Pairs<'a>,
     pub(super) question: &'a str,
     pub(super) sources: &'a [Source<'a>],
-    /// The score of the search for each source.
-    pub(super) scores: Vec<f32>,
+    /// The hit of each source.
+    pub(super) hits: &'a [Hit],
     pub(super) reading: &'a Reading<'a>,
 }
 
@@ -122,9 +123,9 @@ impl Inquiry<'_> {
             Judge::Reader => EXCERPTS_BYTES_MAX,
             Judge::Reranker => PASSAGES_BYTES_MAX,
         };
-        let least = quotable.first().map_or(0.0, |&best| RANKED_SHARE_MIN * self.scores[best]);
+        let least = quotable.first().map_or(0.0, |&best| RANKED_SHARE_MIN * self.hits[best].score);
         let is_strong =
-            |source: &usize| Some(source) == quotable.first() || self.scores[*source] >= least;
+            |source: &usize| Some(source) == quotable.first() || self.hits[*source].score >= least;
         let strong = quotable.iter().copied().take_while(is_strong);
         let mut found = Vec::new();
         let mut bytes = 0;

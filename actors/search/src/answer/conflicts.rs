@@ -1,0 +1,123 @@
+//! Finds the sentences that answer a question as well as a chosen one, and say something else.
+
+use std::collections::{BTreeSet, HashSet};
+
+use super::question::{Question, Value, is_in, is_negated, names};
+use super::quotes::{Form, quotes};
+use super::{Sentence, Source};
+use crate::words::{fold, words};
+
+/// The share of common words from which two sentences make the same statement, apart from a value or a negation.
+const SAME_WORDS_MIN: f32 = 0.6;
+const NUMBERS: &str = "zero one two three four five six seven eight nine ten eleven twelve";
+const OTHER_VALUES: &str = "fourteen fifteen twenty thirty forty fifty sixty ninety hundred thousand \
+    monday tuesday wednesday thursday friday saturday sunday january february march april june july august \
+    september october november december";
+
+/// The parts of a sentence by which it is compared.
+struct Statement {
+    /// The words of the question in the sentence, and those in its labels too.
+    asked: HashSet<String>,
+    asked_with_labels: HashSet<String>,
+    /// Numbers and days that the question lacks, or the names that it asks for.
+    values: BTreeSet<String>,
+    /// The words after its numbers.
+    units: BTreeSet<String>,
+    others: BTreeSet<String>,
+    is_negated: bool,
+}
+
+/// At most one sentence of each source that contradicts the chosen one. The first arguments are those of
+/// [`super::Candidates::new`].
+#[must_use]
+pub fn contradictions(
+    question: &str,
+    subject: &str,
+    weights: &[(String, f32)],
+    sources: &[Source<'_>],
+    chosen: &Sentence,
+) -> Vec<Sentence> {
+    let question = Question::new(question, subject, weights, &[]);
+    let source = &sources[chosen.source];
+    // A step has several sentences.
+    let parts = quotes(source)
+        .into_iter()
+        .filter(|it| it.form != Form::Code && chosen.bytes.contains(&it.bytes.start));
+    let parts = parts.map(|quote| Statement::of(&question, source, &source.text[quote.bytes]));
+    let own = parts.max_by_key(|it| (it.asked.len(), !it.values.is_empty()));
+    let Some(own) = own.filter(|it| !it.values.is_empty() || question.is_closed) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    for (number, source) in sources.iter().enumerate().filter(|&(at, _)| at != chosen.source) {
+        let rival = quotes(source).into_iter().find(|quote| {
+            let text = &source.text[quote.bytes.clone()];
+            matches!(quote.form, Form::Sentence | Form::Row)
+                && !text.ends_with('?')
+                && !question.found_in(&question.roots(text)).is_disjoint(&own.asked)
+                && Statement::of(&question, source, text).contradicts(&own, &question)
+        });
+        found.extend(rival.map(|it| Sentence {
+            source: number,
+            bytes: it.bytes,
+            support: chosen.support,
+        }));
+    }
+    found
+}
+
+impl Statement {
+    fn of(question: &Question, source: &Source<'_>, text: &str) -> Self {
+        let text = &text[structure::Label::of(text).map_or(0, |label| label.bytes)..];
+        let mut roots = question.roots(text);
+        let asked = question.found_in(&roots);
+        let mut values = BTreeSet::new();
+        let mut units = BTreeSet::new();
+        let mut others = BTreeSet::from_iter(roots.iter().cloned());
+        let tokens = Vec::from_iter(text.split_whitespace());
+        for (at, token) in tokens.iter().enumerate() {
+            let Some(value) = value_of(token) else { continue };
+            let own = question.roots(token);
+            others.retain(|word| !own.contains(word));
+            if !own.iter().any(|word| asked.contains(word)) {
+                values.insert(value);
+                units.extend(question.roots(tokens.get(at + 1).unwrap_or(&"")));
+            }
+        }
+        if question.value == Some(Value::Name) {
+            values = names(text).into_iter().filter(|name| !asked.contains(name)).collect();
+            others.retain(|word| !values.contains(word));
+        }
+        roots.extend(source.labels().flat_map(|label| question.roots(label)));
+        let asked_with_labels = question.found_in(&roots);
+        Self { asked, asked_with_labels, values, units, others, is_negated: is_negated(text) }
+    }
+
+    fn contradicts(&self, chosen: &Self, question: &Question) -> bool {
+        // A word of the question that only the chosen source has, such as a year in its title, decides between them.
+        if !self.asked_with_labels.is_superset(&chosen.asked_with_labels) {
+            return false;
+        }
+        let common = 2 * self.others.intersection(&chosen.others).count();
+        let is_parallel =
+            common as f32 >= SAME_WORDS_MIN * (self.others.len() + chosen.others.len()) as f32;
+        if self.values.is_subset(&chosen.values) || self.values.is_superset(&chosen.values) {
+            return is_parallel && question.is_closed && self.is_negated != chosen.is_negated;
+        }
+        let has_same_measure = chosen.asked.len() >= 2
+            && self.asked.is_superset(&chosen.asked)
+            && !self.units.is_disjoint(&chosen.units);
+        is_parallel || has_same_measure
+    }
+}
+
+/// The number or the day in a token. `1,200.00` equals `1200`, and `six` equals `6`.
+fn value_of(token: &str) -> Option<String> {
+    let bare = token.trim_matches(|sign: char| !sign.is_alphanumeric());
+    if bare.starts_with(char::is_numeric) {
+        return Some(bare.strip_suffix(".00").unwrap_or(bare).replace(',', ""));
+    }
+    let word = fold(&bare[words(bare).next()?]);
+    let number = NUMBERS.split(' ').position(|name| name == word).map(|number| number.to_string());
+    number.or_else(|| (is_in(OTHER_VALUES, &word) || bare == "May").then(|| word.into_owned()))
+}

@@ -1,0 +1,58 @@
+//! Sentences that contradict an answer, and those that only look so.
+
+use search::answer::{Sentence, Source, contradictions, terms};
+use search::outline::Outline;
+
+/// Each text is a title, a colon and a sentence.
+fn disagree(question: &str, texts: [&str; 2]) -> bool {
+    let outline = &Outline::default();
+    let sources = texts.map(|it| it.split_once(": ").unwrap()).map(|(title, text)| Source {
+        title,
+        outline,
+        text,
+    });
+    let weights = Vec::from_iter(terms(question).into_iter().map(|stem| (stem, 1.0)));
+    let chosen = Sentence { source: 0, bytes: 0..sources[0].text.len(), support: 0.9 };
+    !contradictions(question, question, &weights, &sources, &chosen).is_empty()
+}
+
+#[test]
+fn another_value_for_the_same_thing_is_a_contradiction() {
+    let fee = "What is the parking fee?";
+    assert!(disagree(
+        fee,
+        ["Old: The parking fee is 40 euros.", "New: The parking fee is 65 euros."]
+    ));
+    assert!(disagree(
+        fee,
+        [
+            "Old: The parking fee is 40 euros.",
+            "New: The board has lately decided to raise the fee for parking to 65 euros."
+        ]
+    ));
+    assert!(disagree(
+        "When are the bins emptied?",
+        ["A: Bins are emptied on Monday.", "B: Bins are emptied on Friday."]
+    ));
+    assert!(disagree("Are dogs allowed?", ["A: Dogs are allowed.", "B: Dogs are not allowed."]));
+}
+
+#[test]
+fn the_same_value_or_another_subject_is_none() {
+    assert!(!disagree(
+        "What is the rent?",
+        ["A: 3.1 The rent is 1,200.00 euros.", "B: 4.2 The rent is 1200 euros."]
+    ));
+    assert!(!disagree(
+        "How long is the notice?",
+        ["A: The notice is six weeks.", "B: The notice is 6 weeks."]
+    ));
+    assert!(!disagree(
+        "What is the rent of Oak House?",
+        ["Oak House: The rent is 900 euros.", "Elm House: The rent is 700 euros."]
+    ));
+    assert!(!disagree(
+        "What is the fee in 2026?",
+        ["Rules 2026: The fee is 65 euros.", "Rules 2024: The fee is 40 euros."]
+    ));
+}

@@ -1,0 +1,192 @@
+//! Finds a page of the best passages for a question, with their verdicts and the counts of their fields.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::grant::Grant;
+use protocol::documents::Document;
+use protocol::documents::search::{
+    DEFAULT_ENCODER, Match, Mode, PassageMatch, PassageQuery, Passages,
+};
+use raft::Group;
+use search::fields::Field;
+use search::keywords::Keyword;
+use search::ranking::{self, Page, Ranked, Ranking};
+use search::text::{Spelled, Tolerance};
+use search::{IsLate, Keys};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::corpus::{Corpus, SpaceId, State};
+use super::selection::Selection;
+use super::{IndexError, Indexes, SearchResponse};
+use crate::models::NotReady;
+use crate::slots::SlotError;
+
+/// Longest wait for stored vectors that are not loaded yet.
+const VECTORS_WAIT: Duration = Duration::from_secs(1);
+const FACET_VALUES_MAX: usize = 100;
+
+impl Indexes {
+    pub(super) async fn passages(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+        selection: Selection,
+        query: PassageQuery,
+    ) -> Result<SearchResponse, IndexError> {
+        let mode = query.mode;
+        let (state, vector) = loop {
+            let vector = if mode == Mode::Text {
+                None
+            } else {
+                match self.embed_question(group, corpus, &query.question).await {
+                    // The endpoint of the encoder is down, and the words still find something.
+                    Err(IndexError::Slot(SlotError::NoModel(_))) if mode == Mode::Hybrid => None,
+                    vector => vector?,
+                }
+            };
+            let state = Arc::clone(&corpus.state).read_owned().await;
+            // Another generation may have become active meanwhile.
+            if vector.as_ref().is_none_or(|(space, _)| state.spaces.contains_key(space)) {
+                break (state, vector);
+            }
+        };
+        let has_encoder =
+            || self.router.map().is_some_and(|map| map.models.encoder(DEFAULT_ENCODER).is_some());
+        if mode == Mode::Vector && vector.is_none() && !has_encoder() {
+            return Ok(SearchResponse::NoEncoder);
+        }
+        let user = selection.user.clone();
+        let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
+            rank(state, selection, query, vector, is_late)
+        });
+        let (ranked, mut found) = ranked.await?;
+        let detector = self.detector();
+        for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
+            // The record may be newer than the index.
+            if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
+                && !user.as_ref().is_some_and(|user| document.access.excludes(user))
+            {
+                let own = corpus.passage(group, &document, of, passage.start..passage.end)?;
+                let mut own = PassageMatch { text_score, vector_score, ..own };
+                self.add_verdict((group, corpus), detector, (&document, passage.key), &mut own)
+                    .await?;
+                found.passages.push(own);
+            }
+        }
+        let lacks_verdict = found.passages.iter().any(|passage| passage.verdict.is_none());
+        self.ask_for_verdicts(group, corpus, lacks_verdict);
+        Ok(SearchResponse::Passages(found))
+    }
+
+    /// The vector of a question in the active generation, if there is one and its encoder still exists.
+    async fn embed_question(
+        &self,
+        group: &Group,
+        corpus: &Corpus,
+        question: &str,
+    ) -> Result<Option<(SpaceId, Arc<[f32]>)>, IndexError> {
+        let began = Instant::now();
+        while self.load_vectors(group, corpus).await? {
+            if began.elapsed() < VECTORS_WAIT {
+                continue;
+            }
+            if !group.is_owner() {
+                return Err(IndexError::Behind);
+            }
+            break;
+        }
+        let Some(space) = corpus.state.read().await.active() else { return Ok(None) };
+        match self.encoders.embed(Grant::of_search(corpus.tenant), space.1, &[question]).await {
+            Err(IndexError::Model(NotReady::Gone)) => Ok(None),
+            vectors => Ok(vectors?.pop().map(|vector| (space, vector))),
+        }
+    }
+}
+
+impl Corpus {
+    /// A passage of a document, without scores and verdict.
+    pub(super) fn passage(
+        &self,
+        group: &Group,
+        document: &Document,
+        of: Match,
+        bytes: Range<u32>,
+    ) -> Result<PassageMatch, IndexError> {
+        let policy = self.policy(group, document)?;
+        Ok(PassageMatch {
+            of: Match { is_audited: policy.audit_reads, ..of },
+            title: document.title.clone(),
+            metadata: document.metadata,
+            bytes: bytes.start as usize..bytes.end as usize,
+            text_score: None,
+            vector_score: None,
+            verdict: None,
+            former_verdict: None,
+            next_mark: None,
+            releases: document.releases.clone(),
+            is_trusted: policy.trusted,
+            updated_at: Some(document.updated_at),
+        })
+    }
+}
+
+/// The hits, and the rest of the response.
+fn rank(
+    state: &State,
+    selection: Selection,
+    query: PassageQuery,
+    vector: Option<(SpaceId, Arc<[f32]>)>,
+    is_late: IsLate<'_>,
+) -> Result<(Vec<(Match, Ranked)>, Passages), IndexError> {
+    let PassageQuery { question, mode, skip, limit, corrects_typos, completes_last_word, facets } =
+        query;
+    let selected = selection.resolve(state, is_late)?;
+    let index = state.text.without(&selected.hidden);
+    let words = if mode == Mode::Vector { "" } else { &question };
+    let Spelled { keywords, corrections } =
+        index.spell(words, Tolerance { corrects_typos, completes_last_word }, is_late)?;
+    let allows = |key| selected.has(key);
+    let page = Page {
+        filter: if selected.has_all() { None } else { Some(&allows) },
+        within: selected.bound(),
+        skip,
+        limit,
+        lists_texts: !facets.is_empty(),
+    };
+    let by_vector =
+        vector.as_ref().map(|(space, vector)| (&state.spaces[space].index, &vector[..]));
+    let ranking = ranking::rank(&index, &keywords, by_vector, page, is_late)?;
+    let Ranking { hits, weights, has_more, texts } = ranking.ok_or(IndexError::Deadline)?;
+    let facet = |path: String| counts(state, &path, &texts, is_late).map(|counts| (path, counts));
+    let rest = Passages {
+        passages: Vec::new(),
+        has_more,
+        terms: keywords.iter().flat_map(Keyword::terms).collect(),
+        corrections,
+        facets: facets.into_iter().map(facet).collect::<Result<_, _>>()?,
+        gap: if hits.is_empty() { selected.gap() } else { None },
+        weights: keywords.into_iter().map(|keyword| keyword.stem).zip(weights).collect(),
+        encoder: vector.map(|((_, encoder), _)| encoder),
+    };
+    let hits =
+        hits.into_iter().filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
+    Ok((hits.collect(), rest))
+}
+
+/// The most frequent values of a field in some texts.
+fn counts(
+    state: &State,
+    path: &str,
+    texts: &Keys,
+    is_late: IsLate<'_>,
+) -> Result<Vec<(Value, usize)>, IndexError> {
+    let is_hit = |set| state.text_of_fields.get(&set).is_some_and(|key| texts.contains(key));
+    let counts = state.fields.count_terms(&Field::named(path).values(), &is_hit, is_late)?;
+    let mut counts = Vec::from_iter(counts.ok_or(IndexError::Deadline)?);
+    counts.sort_by_key(|&(_, count)| std::cmp::Reverse(count));
+    counts.truncate(FACET_VALUES_MAX);
+    counts.into_iter().map(|(json, count)| Ok((serde_json::from_str(&json)?, count))).collect()
+}

@@ -1,0 +1,149 @@
+//! Tells the reader why there is no answer, or why it is unsure. Invariant: a notice quotes no withheld text.
+
+use std::collections::{BTreeSet, HashSet};
+
+use api::search::{CitedAnswer, NoticeReason, SearchNotice, WithheldSource};
+use search::answer::{Sentence, Source, contradictions};
+use search::words::stems;
+
+use super::Draft;
+use super::extract::{cite, clean_part};
+use crate::search::Hit;
+
+/// The confidence of an answer against which another source may speak.
+const DOUBTFUL_MAX: f32 = 0.5;
+const CLOSEST_MAX: usize = 3;
+/// Documents that are cited for one disagreement.
+const RIVALS_MAX: usize = 4;
+
+impl Draft {
+    /// The best sentence and those of other documents that contradict it, newest first. Empty if there are none.
+    pub(super) fn rivals(&self, chosen: &[Sentence]) -> Vec<Sentence> {
+        let Some(best) = chosen.first() else { return Vec::new() };
+        let hits = &self.found.hits;
+        let mut all = contradictions(
+            &self.corrected,
+            &self.subject,
+            &self.found.weights,
+            &self.sources(),
+            best,
+        );
+        all.insert(0, best.clone());
+        let mut seen = HashSet::new();
+        all.retain(|sentence| seen.insert(&hits[sentence.source].document_id));
+        let age = |it: &Sentence| {
+            std::cmp::Reverse((hits[it.source].date(), hits[it.source].found.updated_at))
+        };
+        all[1..].sort_by_cached_key(age);
+        all.truncate(if all.len() > 1 { RIVALS_MAX } else { 0 });
+        all.sort_by_cached_key(age);
+        all
+    }
+
+    /// Adds the reason of a refusal with the closest passages, and the withheld passages that may answer.
+    pub(super) async fn explain(&self, answer: &mut CitedAnswer) {
+        let is_refusal = answer.citations.is_empty();
+        if is_refusal {
+            let passages = self.found.hits.iter().enumerate().filter_map(|(source, hit)| {
+                let bytes = clean_part(hit, &(0..hit.text.len()));
+                (!bytes.is_empty())
+                    .then(|| cite(hit, &Sentence { source, bytes, support: hit.score.max(0.0) }))
+            });
+            answer.closest = passages.take(CLOSEST_MAX).collect();
+            answer.notice = Some(self.refusal());
+        }
+        if answer.withheld > 0 {
+            answer.withheld_sources = Box::pin(self.withheld_sources(is_refusal)).await;
+            note_withheld(answer);
+        }
+        // In these two cases, it would be false that the documents do not say.
+        if let Some(SearchNotice {
+            reason: NoticeReason::NoCollection | NoticeReason::Withheld,
+            detail,
+        }) = &answer.notice
+            && is_refusal
+        {
+            answer.answer.clone_from(detail);
+        }
+    }
+
+    fn refusal(&self) -> SearchNotice {
+        let (reason, detail) = if self.found.hits.is_empty() {
+            (NoticeReason::NoMatch, "No passage matches the question.")
+        } else {
+            (NoticeReason::NoSentence, "No sentence was found that answers the question.")
+        };
+        self.found
+            .remarks
+            .notice
+            .clone()
+            .unwrap_or_else(|| SearchNotice { reason, detail: detail.to_owned() })
+    }
+
+    /// Asks the question again of the marked passages alone. Neither a reranker nor a reader follows instructions.
+    async fn withheld_sources(&self, is_refusal: bool) -> Vec<WithheldSource> {
+        let hits = &self.found.hits;
+        let sources = Vec::from_iter(hits.iter().map(|hit| Source {
+            title: hit.title.as_deref().unwrap_or_default(),
+            outline: &hit.outline,
+            text: if hit.quarantined { &hit.text } else { "" },
+        }));
+        let (mut choice, _) = self.choose(&sources).await;
+        if choice.judge.is_some() {
+            choice.sentences.extend(self.by_words(&sources).await.sentences);
+        }
+        let is_asked = |stem: String| self.found.weights.iter().any(|(asked, _)| *asked == stem);
+        let may_answer = |&(source, hit): &(usize, &Hit)| {
+            hit.withholding.iter().flat_map(|it| &it.sentences).any(|bytes| {
+                let touches = |it: &Sentence| {
+                    it.source == source && it.bytes.start < bytes.end && bytes.start < it.bytes.end
+                };
+                choice.sentences.iter().any(touches)
+                    || is_refusal && source == 0 && stems(&hit.text[bytes.clone()]).any(is_asked)
+            })
+        };
+        let named = hits.iter().enumerate().filter(may_answer).map(|(_, hit)| WithheldSource {
+            document_id: hit.document_id.clone(),
+            version: hit.version,
+            title: hit.quotable_title().map(str::to_owned),
+            start: hit.start,
+            end: hit.end,
+            date: hit.date(),
+        });
+        named.collect()
+    }
+}
+
+pub(super) fn note_conflict(answer: &mut CitedAnswer) {
+    let names = answer
+        .citations
+        .iter()
+        .map(|it| name(it.title.as_ref(), &it.document_id, it.date.as_ref()));
+    let detail = format!("The sources disagree: {}.", Vec::from_iter(names).join(" and "));
+    answer.notice = Some(SearchNotice { reason: NoticeReason::Conflict, detail });
+    answer.confidence = answer.confidence.min(DOUBTFUL_MAX);
+}
+
+fn note_withheld(answer: &mut CitedAnswer) {
+    let names = answer
+        .withheld_sources
+        .iter()
+        .map(|it| name(it.title.as_ref(), &it.document_id, it.date.as_ref()));
+    let names = Vec::from_iter(BTreeSet::from_iter(names)).join(" and ");
+    if names.is_empty() {
+        return;
+    }
+    let mut detail = format!(
+        "A passage of {names} may answer this, and is withheld until a person releases it."
+    );
+    if let Some(conflict) = answer.notice.take().filter(|it| it.reason == NoticeReason::Conflict) {
+        detail = format!("{} {detail}", conflict.detail);
+    }
+    answer.notice = Some(SearchNotice { reason: NoticeReason::Withheld, detail });
+    answer.confidence = answer.confidence.min(DOUBTFUL_MAX);
+}
+
+fn name(title: Option<&String>, id: &str, date: Option<&String>) -> String {
+    let date = date.map(|date| format!(" ({date})")).unwrap_or_default();
+    format!("\"{}\"{date}", title.filter(|it| !it.is_empty()).map_or(id, String::as_str))
+}

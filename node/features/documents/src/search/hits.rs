@@ -1,0 +1,199 @@
+//! Turns the matches of the index into hits with their texts and places.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use actors::indexes::unless_lost;
+use api::blocks::Location;
+use api::search::{PassageMark, TextSpan};
+use base::shares::CpuTime;
+use protocol::TenantId;
+use protocol::documents::Unit;
+use protocol::documents::search::PassageMatch;
+use search::answer::{Source, steps};
+use search::keywords::marks;
+use search::outline::{Cursor, Outline};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use web::app::App;
+use web::error::{Problem, internal};
+
+use super::texts::{Searched, in_text};
+use crate::documents::blocks::Spots;
+use crate::documents::stored_metadata;
+
+/// An [`api::search::PassageHit`] with its metadata as it is stored, and with what an answer needs.
+#[derive(Debug, Serialize)]
+pub struct Hit {
+    pub document_id: String,
+    pub(crate) version: u64,
+    pub title: Option<String>,
+    pub metadata: Box<RawValue>,
+    pub(crate) start: usize,
+    pub(crate) end: usize,
+    pub text: String,
+    pub score: f32,
+    text_score: Option<f32>,
+    vector_score: Option<f32>,
+    /// Answers withhold the passage or a part of it.
+    pub quarantined: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) verdict: Option<PassageMark>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) withheld: Vec<TextSpan>,
+    matches: Vec<TextSpan>,
+    #[serde(flatten)]
+    pub location: Location,
+    #[serde(skip)]
+    pub(crate) found: PassageMatch,
+    #[serde(skip)]
+    pub(crate) spots: Spots,
+    /// That of its first line.
+    #[serde(skip)]
+    pub(crate) outline: Outline,
+    /// The code or the list that the passage leads to, from its end on. It may not have been scanned.
+    #[serde(skip)]
+    pub(crate) sequel: String,
+    #[serde(skip)]
+    pub(crate) withholding: Option<Withholding>,
+}
+
+/// The part of a hit that answers leave out.
+#[derive(Debug)]
+pub(crate) struct Withholding {
+    /// Bytes of the passage.
+    pub(crate) sentences: Vec<Range<usize>>,
+    /// The passage with line breaks in their place.
+    pub(crate) rest: String,
+    pub(crate) has_title: bool,
+}
+
+/// The parts of hits that cost time.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Extras {
+    /// The terms whose words are marked.
+    pub(super) terms: Vec<String>,
+    /// Outlines and sequels take a pass over the document.
+    pub(super) has_context: bool,
+}
+
+impl Hit {
+    /// The passage as an answer may quote it.
+    pub(crate) fn source(&self) -> Source<'_> {
+        let text = self.withholding.as_ref().map_or(&self.text, |it| &it.rest);
+        Source { title: self.quotable_title().unwrap_or_default(), outline: &self.outline, text }
+    }
+
+    pub(crate) fn quotable_title(&self) -> Option<&str> {
+        self.title.as_deref().filter(|_| !self.withholding.as_ref().is_some_and(|it| it.has_title))
+    }
+
+    /// Whether a heading or another label repeats a withheld sentence.
+    pub(crate) fn withholds(&self, label: &str) -> bool {
+        let sentences = self.withholding.iter().flat_map(|it| &it.sentences);
+        sentences
+            .map(|bytes| &self.text[bytes.clone()])
+            .any(|own| label.contains(own) || own.ends_with(label))
+    }
+
+    /// The day in the field `date` of its metadata, or else that of its version.
+    pub(crate) fn date(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Dated {
+            date: String,
+        }
+        let own = serde_json::from_str::<Dated>(self.metadata.get()).ok().map(|it| it.date);
+        let mut both = own.into_iter().chain(self.found.updated_at.map(|time| time.to_string()));
+        both.find_map(|time| search::fields::day(&time).map(str::to_owned))
+    }
+}
+
+/// The hits in the order of their matches, without those whose content is lost. Each text is read once.
+pub(super) async fn read(
+    app: &App,
+    tenant: TenantId,
+    matches: Vec<PassageMatch>,
+    extras: Extras,
+) -> Result<Vec<Hit>, Problem> {
+    let mut ranked = Vec::from_iter(matches.into_iter().enumerate());
+    ranked.sort_by_key(|(_, passage)| (passage.of.id, passage.bytes.start));
+    let blobs = app.system.blobs.of(tenant);
+    let mut time = CpuTime::OF_SEARCH;
+    let mut hits = BTreeMap::new();
+    for own in ranked.chunk_by(|(_, one), (_, next)| one.of.id == next.of.id) {
+        let (ranks, matches): (Vec<usize>, Vec<PassageMatch>) = own.iter().cloned().unzip();
+        let Some(metadata) = unless_lost(stored_metadata(&blobs, matches[0].metadata).await)?
+        else {
+            continue;
+        };
+        let extras = extras.clone();
+        let read = in_text(app, tenant, matches[0].of, &mut time, move |text, is_late| {
+            (!is_late()).then(|| hits_in(text, matches, &metadata, &extras))
+        });
+        if let Some(found) = read.await? {
+            hits.extend(ranks.into_iter().zip(found.ok_or_else(|| internal(()))?));
+        }
+    }
+    Ok(hits.into_values().collect())
+}
+
+/// The characters in its document of some bytes of a passage that begins at `start`.
+pub(crate) fn span(passage: &str, start: usize, bytes: &Range<usize>) -> TextSpan {
+    let start = start + Unit::Char.count(&passage[..bytes.start]);
+    TextSpan { start, end: start + Unit::Char.count(&passage[bytes.clone()]) }
+}
+
+/// The hits of one text, from matches with ascending starts. `None` if one is not in the text.
+fn hits_in(
+    searched: &Searched,
+    matches: Vec<PassageMatch>,
+    metadata: &RawValue,
+    extras: &Extras,
+) -> Option<Vec<Hit>> {
+    let whole = &searched.text;
+    let locator = searched.locator();
+    let mut cursor = extras.has_context.then(|| Cursor::along(whole, searched.file_structure()));
+    let mut hits = Vec::new();
+    let mut counted = 0;
+    let mut start = 0;
+    for found in matches {
+        let bytes = found.bytes.clone();
+        let text = whole.get(bytes.clone())?.to_owned();
+        start += Unit::Char.count(whole.get(counted..bytes.start)?);
+        counted = bytes.start;
+        let step_end = extras.has_context.then(|| steps::end(whole, searched.structure(), &bytes));
+        let is_clean =
+            |&end: &usize| found.is_trusted || found.next_mark.is_none_or(|mark| end <= mark);
+        let step_end = step_end.filter(is_clean).unwrap_or(bytes.end);
+        let spots = locator.spots(&(bytes.start..step_end));
+        hits.push(Hit {
+            document_id: found.of.id.to_string(),
+            version: found.of.version,
+            title: found.title.clone(),
+            metadata: metadata.to_owned(),
+            start,
+            end: start + Unit::Char.count(&text),
+            score: found.of.score,
+            text_score: found.text_score,
+            vector_score: found.vector_score,
+            quarantined: false,
+            verdict: None,
+            withheld: Vec::new(),
+            matches: marks(&text, &extras.terms)
+                .iter()
+                .map(|word| span(&text, start, word))
+                .collect(),
+            location: spots.location(&(0..text.len())),
+            text,
+            found,
+            spots,
+            outline: cursor
+                .as_mut()
+                .map(|cursor| cursor.at(bytes.start).clone())
+                .unwrap_or_default(),
+            sequel: whole[bytes.end..step_end].to_owned(),
+            withholding: None,
+        });
+    }
+    Some(hits)
+}
