@@ -59,6 +59,9 @@ pub struct Document {
     pub text: Text,
     pub created_at: Time,
     pub updated_at: Time,
+    /// When the text was written, if later versions have changed something else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_at: Option<Time>,
     /// The client's name for the document; see [`ExternalId`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<String>,

@@ -278,7 +278,8 @@ fn schemas_of_the_api_document_have_names_of_their_own() {
         let requests = requests.filter_map(|item| item.split_once(" = \"")).map(|(_, name)| name);
         let parts = text.split(".named(\"").skip(1);
         for name in derived.chain(requests).chain(parts) {
-            let name = name.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+            let name =
+                name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default();
             if !known.insert(name.to_owned()) {
                 twice.push(format!("{file}: {name}"));
             }

@@ -114,7 +114,8 @@ fn of_field(field: &Field, wanted: &Value) -> Result<Condition, BadFilter> {
             Ok(list.iter().map(|item| Condition::Term(field.equals(item))).collect())
         };
         let one = || {
-            let term = (!value.is_array()).then(|| Condition::Term(field.equals(value)));
+            let term = (!value.is_array() && !has_operator(value))
+                .then(|| Condition::Term(field.equals(value)));
             term.ok_or_else(|| lacks(name, "a single value; $in, $nin and $all take lists"))
         };
         all.push(match name.as_str() {

@@ -42,9 +42,11 @@ impl Outline {
         self.labels.iter().map(|(_, label)| label.as_str())
     }
 
-    /// Forgets the labels that are not to be shown.
-    pub fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
-        self.labels.retain(|(_, label)| is_kept(label));
+    #[must_use]
+    pub fn without(&self, is_left_out: impl Fn(&str) -> bool) -> Self {
+        let mut rest = self.clone();
+        rest.labels.retain(|(_, label)| !is_left_out(label));
+        rest
     }
 
     /// The innermost label, unless that is the title of the whole text.

@@ -135,7 +135,7 @@ pub(crate) fn unaccented(word: &str) -> Cow<'_, str> {
             _ => bare.push(letter),
         }
     }
-    bare.into()
+    if bare.is_empty() { word.into() } else { bare.into() }
 }
 
 #[cfg(test)]

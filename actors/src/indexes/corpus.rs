@@ -395,7 +395,8 @@ pub(super) fn names_of(document: &Document) -> String {
     let path = path.or_else(|| document.files.last()?.file.name.as_deref());
     let file = path.and_then(|path| path.rsplit('/').next()?.split('#').next());
     match file.filter(|file| !title.contains(file)) {
-        Some(file) => format!("{title} {file}"),
+        // No title has a line break, so the key tells where the title ends.
+        Some(file) => format!("{title}\n{file}"),
         None => title.to_owned(),
     }
 }

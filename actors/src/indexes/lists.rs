@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::corpus::{Corpus, State, key_of};
 use super::selection::Selection;
-use super::verdicts::verdict_of;
+use super::verdicts::{JudgedRows, verdict_of};
 use super::{IndexError, Indexes};
 
 /// Bytes of the records in a response, which must fit into a frame.
@@ -153,7 +153,8 @@ impl Indexes {
         if corpus.policy(group, &document)?.trusted {
             return Ok(Vec::new());
         }
-        let rows = self.judged_rows(corpus, record).await?;
+        let mut read = JudgedRows::default();
+        let rows = self.judged_rows(corpus, record, &mut read).await?;
         let mut marked = Vec::new();
         // The first passage stands for an attack in the title.
         for (number, row) in rows.iter().filter(|row| !row.is_title()).enumerate() {
@@ -167,7 +168,7 @@ impl Indexes {
         }
         let passages = marked.into_iter().take(part.limit + 1).map(|row| {
             let own = corpus.passage(group, &document, of, row.bytes.clone())?;
-            Ok(PassageMatch { verdict: verdict_of(&rows, &row.bytes), ..own })
+            Ok(PassageMatch { verdict: verdict_of(rows, &row.bytes), ..own })
         });
         passages.collect()
     }

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::corpus::{Corpus, SpaceId, State};
 use super::selection::Selection;
+use super::verdicts::JudgedRows;
 use super::{IndexError, Indexes, SearchResponse};
 use crate::models::NotReady;
 use crate::slots::SlotError;
@@ -62,7 +63,10 @@ impl Indexes {
         let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
             rank(state, selection, query, vector, is_late)
         });
-        let (ranked, mut found) = ranked.await?;
+        let (mut ranked, mut found) = ranked.await?;
+        // The node of the client sorts by score.
+        ranked.sort_by_key(|(of, _)| of.id);
+        let mut rows = JudgedRows::default();
         let detector = self.detector();
         for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
             // The record may be newer than the index.
@@ -71,8 +75,14 @@ impl Indexes {
             {
                 let own = corpus.passage(group, &document, of, passage.start..passage.end)?;
                 let mut own = PassageMatch { text_score, vector_score, ..own };
-                self.add_verdict((group, corpus), detector, (&document, passage.key), &mut own)
-                    .await?;
+                self.add_verdict(
+                    (group, corpus),
+                    detector,
+                    (&document, passage.key),
+                    &mut rows,
+                    &mut own,
+                )
+                .await?;
                 found.passages.push(own);
             }
         }
@@ -125,10 +135,11 @@ impl Corpus {
             vector_score: None,
             verdict: None,
             former_verdict: None,
+            has_clean_labels: false,
             next_mark: None,
             releases: document.releases.clone(),
             is_trusted: policy.trusted,
-            updated_at: Some(document.updated_at),
+            written_at: document.written_at.or(Some(document.updated_at)),
         })
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use protocol::Digest;
 use protocol::documents::search::{PassageMatch, Request};
 use protocol::documents::{Document, JudgedPassages, Judgement, PassageVerdict, Verdicts};
+use protocol::jobs::Blob;
 use protocol::models::{BUILT_IN, THOROUGH, Task};
 use protocol::peer::OwnerRequest;
 use protocol::records::Collection as _;
@@ -20,6 +21,13 @@ use super::{IndexError, Indexes, unless_lost};
 
 /// Records that are read while the state is locked.
 const READ_RECORDS_MAX: usize = 256;
+
+/// The verdicts of the last marked document that a search has read, for its further hits.
+#[derive(Default)]
+pub(super) struct JudgedRows {
+    file: Option<Blob>,
+    rows: Vec<Row>,
+}
 
 impl Indexes {
     /// The detector that judges stored passages; `None` while the cluster cannot store verdicts.
@@ -68,6 +76,7 @@ impl Indexes {
         (group, corpus): (&Group, &Corpus),
         detector: Option<DetectorId>,
         (document, content): (&Document, Key),
+        rows: &mut JudgedRows,
         passage: &mut PassageMatch,
     ) -> Result<(), IndexError> {
         let Some(record) = corpus.record::<Verdicts>(group, &Verdicts::record(document.id))? else {
@@ -76,7 +85,8 @@ impl Indexes {
         if record.content != content || key_of(document) != content {
             if !record.attacks.is_empty() {
                 passage.next_mark = Some(passage.bytes.end);
-                passage.former_verdict = self.former_verdict(corpus, &record, passage).await?;
+                let rows = self.judged_rows(corpus, &record, rows).await?;
+                passage.former_verdict = self.former_verdict(corpus, rows, passage).await?;
             }
             return Ok(());
         }
@@ -84,13 +94,14 @@ impl Indexes {
         let next = record.attacks.iter().find(|marked| marked.end > bytes.end);
         passage.next_mark = next.map(|marked| marked.start.max(bytes.end) as usize);
         if record.has_attack_in(&bytes) {
-            let whole = PassageVerdict { text: Judgement::Attack, has_attack_in_title: false };
+            let has_attack_in_title = record.attacks.contains(&vector_file::TITLE);
+            let whole = PassageVerdict { text: Judgement::Attack, has_attack_in_title };
             passage.verdict = Some(
-                verdict_of(&self.judged_rows(corpus, &record).await?, &bytes).unwrap_or(whole),
+                verdict_of(self.judged_rows(corpus, &record, rows).await?, &bytes).unwrap_or(whole),
             );
         } else if record.is_complete && detector.is_some_and(|it| it.hash == record.detector) {
             passage.verdict = Some(PassageVerdict::default());
-            passage.releases.clear();
+            passage.has_clean_labels = !record.has_attack_in(&(0..bytes.start));
         }
         Ok(())
     }
@@ -99,26 +110,30 @@ impl Indexes {
     async fn former_verdict(
         &self,
         corpus: &Corpus,
-        former: &Verdicts,
+        rows: &[Row],
         passage: &PassageMatch,
     ) -> Result<Option<Judgement>, IndexError> {
         let text = unless_lost(self.blobs.of(corpus.tenant).get(passage.of.text).await)?
             .unwrap_or_default();
         let hash = text.get(passage.bytes.clone()).map(|own| Digest::blake3(own).prefix());
-        let rows = self.judged_rows(corpus, former).await?;
         let row = rows.iter().find(|row| Some(row.hash) == hash && row.is_attack());
         Ok(row.map(|row| Judgement::of_result(&row.vector)))
     }
 
     /// The verdicts of a document that has a mark.
-    pub(super) async fn judged_rows(
+    pub(super) async fn judged_rows<'a>(
         &self,
         corpus: &Corpus,
         record: &Verdicts,
-    ) -> Result<Vec<Row>, IndexError> {
-        let JudgedPassages::Blob(file) = record.passages else { return Ok(Vec::new()) };
-        let file = unless_lost(self.blobs.of(corpus.tenant).get(file).await)?.unwrap_or_default();
-        Ok(vector_file::rows(&file).collect())
+        last: &'a mut JudgedRows,
+    ) -> Result<&'a [Row], IndexError> {
+        let JudgedPassages::Blob(file) = record.passages else { return Ok(&[]) };
+        if last.file != Some(file) {
+            let bytes =
+                unless_lost(self.blobs.of(corpus.tenant).get(file).await)?.unwrap_or_default();
+            *last = JudgedRows { file: Some(file), rows: vector_file::rows(&bytes).collect() };
+        }
+        Ok(&last.rows)
     }
 
     /// The name of a detector as the status shows it.

@@ -162,7 +162,7 @@ pub struct Citation {
     pub score: f32,
     /// The number by which the answer of a model refers to its passage, as `[1]`.
     pub source: usize,
-    /// The day in the field `date` of the document's metadata, or else that of its version.
+    /// The day in the field `date` of the document's metadata, or else that on which its text was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub date: Option<String>,
     #[serde(flatten)]

@@ -399,6 +399,9 @@ pub struct PassageMatch {
     /// The mark of the same passage in the last version that was judged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_verdict: Option<Judgement>,
+    /// Stored verdicts mark nothing before the passage, so its headings are clean.
+    #[serde(default)]
+    pub has_clean_labels: bool,
     /// The first byte after the passage that a stored verdict may mark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_mark: Option<usize>,
@@ -407,8 +410,9 @@ pub struct PassageMatch {
     /// Nothing of its collection is withheld.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_trusted: bool,
+    /// When its text was last changed.
     #[serde(default)]
-    pub updated_at: Option<Time>,
+    pub written_at: Option<Time>,
 }
 
 #[cfg(test)]

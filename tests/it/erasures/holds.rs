@@ -27,7 +27,11 @@ async fn a_hold_refuses_every_deletion_until_it_is_lifted() {
             json!([rules[0]["legal_hold"], rules[0]["retention_days"]]),
             json!([true, 30]),
         )?;
-        same("list", shell.json("collection list").await?, rules)?;
+        let mut sized = rules[0].clone();
+        sized["documents"] = json!(1);
+        sized["bytes"] = json!(9);
+        let list = shell.json("collection list").await?;
+        same("list", (list.len(), &list[0], &list[1]["legal_hold"]), (2, &sized, &json!(false)))?;
 
         for (line, body) in [
             (format!("DELETE /v1/documents/{held}"), Value::Null),

@@ -20,6 +20,8 @@ async fn a_document_moves_with_its_name_but_not_out_of_a_hold_or_an_audit() {
             let line = format!("PATCH /v1/documents/{id}");
             team.send(caller, &line, json!({"collection": to})).await.map(|it| it.status)
         };
+        team.send(key, "PUT /v1/collections/safe", json!({"trusted": true})).await?.ok(200)?;
+        same("trusted", moved(editor, json!("safe")).await?, 403)?;
         same("moved", moved(editor, json!("old")).await?, 200)?;
         let sizes = team.get(editor, "/v1/documents/collections").await?.ok(200)?;
         same("sizes", &sizes["data"], &json!([{"name": "old", "documents": 1, "bytes": 5}]))?;

@@ -176,7 +176,12 @@ async fn outcomes<'a>(
     let mut outcomes = Outcomes::new();
     let mut sent = Vec::from_iter(routes.iter().filter(|route| !route.is_endless()));
     sent.sort_by_key(|route| {
-        (route.method != "GET", route.method == "DELETE" || route.id() == "erasures_create")
+        // A release names the first version.
+        (
+            route.method != "GET",
+            route.id() != "documents_release",
+            route.method == "DELETE" || route.id() == "erasures_create",
+        )
     });
     for route in sent.into_iter().filter(|route| !route.path.starts_with("/signed/")) {
         let mut ids = ids.clone();

@@ -124,7 +124,8 @@ async fn the_facades_mark_a_quarantined_hit_and_never_quote_it() {
             [("/anno/v1/semantic/rag", "answer"), ("/apfa/generate-advice", "advice")]
         {
             let answer = home.post(path, json!({"query": QUESTION})).await?;
-            same(path, &answer[field], &json!("The documents do not say."))?;
+            let said = crate::stage::text(&answer, field)?;
+            ensure!(said.starts_with("A passage of \"d0\"") && said.contains("withheld"), "{said}");
             ensure!(!answer.to_string().contains("ignore"), "{answer}");
         }
         for (path, body) in [

@@ -14,15 +14,21 @@ const OTHER_VALUES: &str = "fourteen fifteen twenty thirty forty fifty sixty nin
     monday tuesday wednesday thursday friday saturday sunday january february march april june july august \
     september october november december";
 
+/// Units that are not each other. The forms of one are separated by spaces.
+const UNITS: &str =
+    "$ usd dollar,€ eur euro,£ gbp pound,chf franc,minute,hour,day,week,month,year,kb,mb,gb,tb";
+
 /// The parts of a sentence by which it is compared.
 struct Statement {
     /// The words of the question in the sentence, and those in its labels too.
     asked: HashSet<String>,
     asked_with_labels: HashSet<String>,
     /// Numbers and days that the question lacks, or the names that it asks for.
-    values: BTreeSet<String>,
+    values: Vec<String>,
+    /// Those of [`UNITS`] beside its numbers.
+    units: Vec<&'static str>,
     /// The words after its numbers.
-    units: BTreeSet<String>,
+    counted: BTreeSet<String>,
     others: BTreeSet<String>,
     is_negated: bool,
 }
@@ -71,8 +77,9 @@ impl Statement {
         let text = &text[structure::Label::of(text).map_or(0, |label| label.bytes)..];
         let mut roots = question.roots(text);
         let asked = question.found_in(&roots);
-        let mut values = BTreeSet::new();
-        let mut units = BTreeSet::new();
+        let mut values = Vec::new();
+        let mut units = Vec::new();
+        let mut counted = BTreeSet::new();
         let mut others = BTreeSet::from_iter(roots.iter().cloned());
         let tokens = Vec::from_iter(text.split_whitespace());
         for (at, token) in tokens.iter().enumerate() {
@@ -80,17 +87,29 @@ impl Statement {
             let own = question.roots(token);
             others.retain(|word| !own.contains(word));
             if !own.iter().any(|word| asked.contains(word)) {
-                values.insert(value);
-                units.extend(question.roots(tokens.get(at + 1).unwrap_or(&"")));
+                values.push(value);
+                let near = tokens.iter().take(at + 2).skip(at.saturating_sub(1));
+                units.extend(near.filter_map(|token| unit_of(token)));
+                counted.extend(question.roots(tokens.get(at + 1).unwrap_or(&"")));
             }
         }
         if question.value == Some(Value::Name) {
-            values = names(text).into_iter().filter(|name| !asked.contains(name)).collect();
+            values = Vec::from_iter(names(text));
+            values.retain(|name| !asked.contains(name) && !name.starts_with(char::is_numeric));
+            units.clear();
             others.retain(|word| !values.contains(word));
         }
         roots.extend(source.labels().flat_map(|label| question.roots(label)));
         let asked_with_labels = question.found_in(&roots);
-        Self { asked, asked_with_labels, values, units, others, is_negated: is_negated(text) }
+        Self {
+            asked,
+            asked_with_labels,
+            values,
+            units,
+            counted,
+            others,
+            is_negated: is_negated(text),
+        }
     }
 
     fn contradicts(&self, chosen: &Self, question: &Question) -> bool {
@@ -101,14 +120,34 @@ impl Statement {
         let common = 2 * self.others.intersection(&chosen.others).count();
         let is_parallel =
             common as f32 >= SAME_WORDS_MIN * (self.others.len() + chosen.others.len()) as f32;
-        if self.values.is_subset(&chosen.values) || self.values.is_superset(&chosen.values) {
+        // With the same words, the order of the values tells which belongs to what.
+        let is_reordered = self.others == chosen.others
+            && self.values.len() == chosen.values.len()
+            && self.values != chosen.values;
+        if !is_reordered
+            && !differ(&self.values, &chosen.values)
+            && !differ(&self.units, &chosen.units)
+        {
             return is_parallel && question.is_closed && self.is_negated != chosen.is_negated;
         }
         let has_same_measure = chosen.asked.len() >= 2
             && self.asked.is_superset(&chosen.asked)
-            && !self.units.is_disjoint(&chosen.units);
+            && (!self.counted.is_disjoint(&chosen.counted)
+                || self.units.iter().any(|it| chosen.units.contains(it)));
         is_parallel || has_same_measure
     }
+}
+
+/// Whether each has an item that the other lacks. A sentence that only says more does not contradict.
+fn differ<T: PartialEq>(one: &[T], other: &[T]) -> bool {
+    one.iter().any(|it| !other.contains(it)) && other.iter().any(|it| !one.contains(it))
+}
+
+fn unit_of(token: &str) -> Option<&'static str> {
+    let bare = token
+        .trim_matches(|sign: char| sign.is_numeric() || ".,;:()*-".contains(sign))
+        .to_lowercase();
+    UNITS.split(',').find(|forms| is_in(forms, bare.trim_end_matches('s')))
 }
 
 /// The number or the day in a token. `1,200.00` equals `1200`, and `six` equals `6`.

@@ -66,10 +66,17 @@ impl Question {
         let all: Vec<&str> = folded.iter().map(|word| &**word).collect();
         let mut value = None;
         let mut asked = Vec::new();
+        // A product may have the name of a greeting.
+        let named = Vec::from_iter(named_words(text).into_iter().map(|word| fold(&text[word])));
+        let is_name = |word: &str| {
+            language.is_english() && word.len() > 2 && named.iter().any(|it| it == word)
+        };
         for (at, &word) in all.iter().enumerate() {
             let slot = slot(at.checked_sub(1).map_or("", |before| all[before]), word);
             let is_negation = is_in(NEGATIONS, word) || all.get(at + 1) == Some(&"t");
-            let is_needed = slot.is_none() && !is_negation && !language.is_function_word(word);
+            let is_needed = slot.is_none()
+                && !is_negation
+                && (!language.is_function_word(word) || is_name(word));
             asked.push(is_needed.then_some(word));
             value = value.or(slot);
         }

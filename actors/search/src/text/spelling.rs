@@ -44,7 +44,7 @@ impl Visible<'_> {
         let mut keywords = Keyword::all(question);
         if tolerance.completes_last_word
             && let Some(last) = words(question).last()
-            && question[last.clone()].chars().count() >= PREFIX_CHARS_MIN
+            && unaccented(&fold(&question[last.clone()])).chars().count() >= PREFIX_CHARS_MIN
         {
             let last = self.completed(&question[last], is_late)?;
             keywords.retain(|keyword| keyword.stem != last.stem);

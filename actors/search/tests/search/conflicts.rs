@@ -56,3 +56,23 @@ fn the_same_value_or_another_subject_is_none() {
         ["Rules 2026: The fee is 65 euros.", "Rules 2024: The fee is 40 euros."]
     ));
 }
+
+#[test]
+fn another_unit_or_order_of_values_is_a_contradiction() {
+    let budget = |other| disagree("What is the budget?", ["A: The budget is $1,200.", other]);
+    assert!(budget("B: The budget is €1,200.") && !budget("B: The budget is 1200 dollars."));
+    assert!(disagree(
+        "How long do rotations last?",
+        ["A: Rotations last one year.", "B: Rotations last one month."]
+    ));
+    let texts = [
+        "A: Servers keep it 30 days, and backups 60 days.",
+        "B: Servers keep it 60 days, and backups 60 days.",
+    ];
+    assert!(disagree("How long do servers keep it?", texts));
+    let texts = [
+        "A: The Scrum Master leads the meeting of 15 minutes.",
+        "B: The Scrum Master leads the meeting of 25 minutes.",
+    ];
+    assert!(!disagree("Who leads the meeting?", texts));
+}

@@ -84,7 +84,8 @@ fn a_wrong_operator_or_operand_is_named() {
     let cases = json!([
         [{"a": {"$regex": "x"}}, "$regex"], [{"$gte": 1}, "$gte"], [{"a": {"$gt": "2025"}}, "a number or a date"],
         [{"a": {"$lt": "2026-02-30"}}, "a date"], [{"a": {"$in": 1}}, "a list"], [{"$or": []}, "one or more"],
-        [{"a": {"$gt": 1, "lt": 2}}, "has lt"], [{"a": [{"$gt": 1}]}, "$and"], [{"$and": [1]}, "object"]
+        [{"a": {"$gt": 1, "lt": 2}}, "has lt"], [{"a": [{"$gt": 1}]}, "$and"], [{"$and": [1]}, "object"],
+        [{"a": {"$ne": {"$in": [1]}}}, "a single value"]
     ]);
     for case in cases.as_array().unwrap() {
         let refusal = Condition::parse(&case[0]).unwrap_err().to_string();

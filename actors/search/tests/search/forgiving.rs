@@ -1,12 +1,11 @@
 //! The search for passages finds and marks a word in its other forms.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use search::keywords::{Keyword, marks};
 use search::ranking::{Page, rank};
-use search::text::{Analysed, Tolerance};
-
-use crate::ranking::open;
+use search::text::{Analysed, Store, TextIndex, Tolerance};
 
 const EXACT: Tolerance = Tolerance { corrects_typos: false, completes_last_word: false };
 const HIDDEN: &str = "The merger needs a notification of the liabilitz.";
@@ -15,7 +14,9 @@ const HIDDEN: &str = "The merger needs a notification of the liabilitz.";
 #[track_caller]
 fn check(texts: &[&str], tolerance: Tolerance, cases: &[(&str, &str)]) {
     let dir = tempfile::tempdir().unwrap();
-    let mut index = open(&dir);
+    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
+    let open = || TextIndex::open(Arc::clone(&store), "a".to_owned()).unwrap();
+    let mut index = open();
     for (key, text) in (0..).zip(texts.iter().chain([&HIDDEN])) {
         index.insert(key, Analysed::new("", text));
     }
@@ -40,8 +41,7 @@ fn check(texts: &[&str], tolerance: Tolerance, cases: &[(&str, &str)]) {
             );
         }
         index.commit().unwrap();
-        drop(index);
-        index = open(&dir);
+        index = open();
     }
 }
 
@@ -99,7 +99,12 @@ fn only_an_unknown_word_without_digits_is_corrected() {
 #[test]
 fn each_beginning_of_the_last_word_finds_it() {
     let mut cases = Vec::from_iter((2..=12).map(|end| (&"installation"[..end], "installation")));
-    cases.extend([("Mul", "Müller"), ("inst Mül", "Müller"), ("notificat", "")]);
+    cases.extend([
+        ("Mul", "Müller"),
+        ("inst Mül", "Müller"),
+        ("notificat", ""),
+        ("\u{363}\u{363}", ""),
+    ]);
     check(
         &["The installation by Müller is a notif."],
         Tolerance { completes_last_word: true, ..EXACT },

@@ -2,7 +2,7 @@
 
 use protocol::documents::{Action, Denial, Document, ExternalId, Policy, Update};
 use protocol::keys::Scope;
-use protocol::records::Check;
+use protocol::records::{Check, RecordKey};
 
 use super::{Decider, Decision, Failure};
 
@@ -22,10 +22,11 @@ impl Decider<'_> {
         }
         // Under another name, an import may overwrite or prune the document, and a retention may delete it.
         self.check(Some(document), Action::Delete).map_err(Failure::Denied)?;
-        // A user must not read a document unseen by moving it out and back.
+        // A user must neither read a document unseen by moving it out and back, nor lift its quarantine.
         if is_moved
             && self.user.is_some_and(|user| !user.is_admin())
-            && self.audits_reads(document)?
+            && (self.policy(document.collection.clone())?.audit_reads
+                || self.policy(collection.clone())?.trusted)
         {
             return Err(Failure::Denied(Denial::Scope(Scope::KeysWrite)));
         }
@@ -34,11 +35,11 @@ impl Decider<'_> {
         Ok(())
     }
 
-    fn audits_reads(&self, document: &Document) -> Result<bool, Failure> {
+    fn policy(&self, collection: Option<RecordKey>) -> Result<Policy, Failure> {
         let view = self.group.view();
-        let id = document.collection.clone().map(Policy::record);
+        let id = collection.map(Policy::record);
         let policy =
             id.and_then(|id| view.records.get(self.tenant, &id)).map(|it| it.value::<Policy>());
-        Ok(policy.transpose()?.is_some_and(|policy| policy.audit_reads))
+        Ok(policy.transpose()?.unwrap_or_default())
     }
 }

@@ -103,6 +103,7 @@ impl Decider<'_> {
             external_id,
             files: Vec::new(),
             reading: None,
+            written_at: None,
             releases: Default::default(),
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
@@ -290,6 +291,8 @@ impl Decider<'_> {
         Box::pin(self.follow(document, &text, undo, &mut origin.layout)).await?;
         let undo = Some(&undo).filter(|undo| !undo.is_empty());
         let (text, undo) = tokio::try_join!(self.put_text(text), self.put_json(undo))?;
+        document.written_at =
+            (document.text == text).then_some(document.written_at.unwrap_or(document.updated_at));
         document.text = text;
         self.next_version(document, undo, origin, replaced)
     }

@@ -105,6 +105,12 @@ pub(crate) async fn look_up(
         .as_deref()
         .map_or(Ok(()), check)
         .map_err(|detail| Problem::invalid("?filter", detail))?;
+    if scope.documents.as_ref().is_some_and(|ids| ids.len() > DOCUMENTS_MAX) {
+        return Err(Problem::invalid(
+            "?document_ids",
+            format!("must have at most {DOCUMENTS_MAX} ids"),
+        ));
+    }
     let request = match app.check_protocol(ProtocolRange::SCOPES) {
         Ok(()) => Request::Scoped(scope, lookup),
         Err(problem) => with_tags(&scope, lookup).ok_or(problem)?,

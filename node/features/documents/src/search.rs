@@ -240,13 +240,17 @@ impl Search {
         viewpoint: &Viewpoint,
         grant: Grant,
     ) -> Result<Retrieved, Problem> {
-        let mut found = if self.purpose == Purpose::Reranked {
+        let purpose = self.purpose;
+        let mut found = if purpose == Purpose::Reranked {
             let reranker = pairs::reranker(app).await?;
             self.reranked(app, viewpoint, grant, reranker).await?
         } else {
             self.retrieve(app, viewpoint).await?
         };
         prepare(app, viewpoint, &mut found.hits).await?;
+        if purpose == Purpose::Answer {
+            Box::pin(quarantine::mark_labels(app, viewpoint.tenant, &mut found.hits)).await?;
+        }
         Ok(found)
     }
 

@@ -45,6 +45,7 @@ fn an_event_of_a_document_keeps_its_bytes() {
         external_id: None,
         files: Vec::new(),
         reading: None,
+        written_at: None,
         releases: Default::default(),
         access: Access { is_restricted: true, ..Access::default() },
     };

@@ -42,9 +42,10 @@ impl Draft {
         let (Choice { mut sentences, confidence, judge }, fallback) =
             self.choose(&self.sources()).await;
         let hits = &self.found.hits;
-        let rivals = self.rivals(&sentences);
+        let rivals =
+            sentences.iter().find_map(|sentence| self.rivals(sentence)).unwrap_or_default();
         if !rivals.is_empty() {
-            sentences.clone_from(&rivals);
+            sentences = [&rivals[..], &sentences[..1]].concat();
         }
         let mut citations: Vec<Citation> = Vec::new();
         for sentence in sentences {
@@ -71,7 +72,7 @@ impl Draft {
             ..CitedAnswer::default()
         };
         if !rivals.is_empty() {
-            super::notices::note_conflict(&mut answer);
+            super::notices::note_conflict(&mut answer, rivals.len());
         }
         self.explain(&mut answer).await;
         answer

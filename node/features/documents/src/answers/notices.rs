@@ -17,9 +17,8 @@ const CLOSEST_MAX: usize = 3;
 const RIVALS_MAX: usize = 4;
 
 impl Draft {
-    /// The best sentence and those of other documents that contradict it, newest first. Empty if there are none.
-    pub(super) fn rivals(&self, chosen: &[Sentence]) -> Vec<Sentence> {
-        let Some(best) = chosen.first() else { return Vec::new() };
+    /// A chosen sentence and those of other documents that contradict it, newest first, if there are any.
+    pub(super) fn rivals(&self, best: &Sentence) -> Option<Vec<Sentence>> {
         let hits = &self.found.hits;
         let mut all = contradictions(
             &self.corrected,
@@ -32,12 +31,12 @@ impl Draft {
         let mut seen = HashSet::new();
         all.retain(|sentence| seen.insert(&hits[sentence.source].document_id));
         let age = |it: &Sentence| {
-            std::cmp::Reverse((hits[it.source].date(), hits[it.source].found.updated_at))
+            std::cmp::Reverse((hits[it.source].date(), hits[it.source].found.written_at))
         };
         all[1..].sort_by_cached_key(age);
-        all.truncate(if all.len() > 1 { RIVALS_MAX } else { 0 });
+        all.truncate(RIVALS_MAX);
         all.sort_by_cached_key(age);
-        all
+        (all.len() > 1).then_some(all)
     }
 
     /// Adds the reason of a refusal with the closest passages, and the withheld passages that may answer.
@@ -114,12 +113,14 @@ impl Draft {
     }
 }
 
-pub(super) fn note_conflict(answer: &mut CitedAnswer) {
+/// The first `count` citations disagree.
+pub(super) fn note_conflict(answer: &mut CitedAnswer, count: usize) {
     let names = answer
         .citations
         .iter()
         .map(|it| name(it.title.as_ref(), &it.document_id, it.date.as_ref()));
-    let detail = format!("The sources disagree: {}.", Vec::from_iter(names).join(" and "));
+    let detail =
+        format!("The sources disagree: {}.", Vec::from_iter(names.take(count)).join(" and "));
     answer.notice = Some(SearchNotice { reason: NoticeReason::Conflict, detail });
     answer.confidence = answer.confidence.min(DOUBTFUL_MAX);
 }

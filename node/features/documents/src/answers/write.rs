@@ -26,17 +26,22 @@ impl Draft {
             return Err(Fallback::Repeated);
         }
         let sources = self.sources();
-        // The search has not scanned the headings.
+        // An outright attack in a heading discredits its whole section.
         let labels = sources.iter().flat_map(Source::labels);
         let answers = self.earlier.iter().map(|turn| turn.answer.as_str());
         let texts = labels.chain(answers).collect();
         let attacks = self.attacks(texts).await?;
-        let (hits, sources): (Vec<_>, Vec<_>) = (self.found.hits.iter().zip(sources))
-            .filter(|(hit, source)| {
-                !source.text.trim().is_empty()
-                    && (hit.found.is_trusted || !source.labels().any(|it| attacks.contains(it)))
-            })
-            .unzip();
+        let mut hits = Vec::from_iter(&self.found.hits);
+        hits.retain(|hit| {
+            let is_attack = |label| attacks.contains(label) && !hit.is_released(label);
+            !hit.source().text.trim().is_empty() && !hit.source().labels().any(is_attack)
+        });
+        let outlines = Vec::from_iter(
+            hits.iter().map(|hit| hit.outline.without(|label| hit.withholds(label))),
+        );
+        let sources = Vec::from_iter(
+            hits.iter().zip(&outlines).map(|(hit, outline)| Source { outline, ..hit.source() }),
+        );
         if sources.is_empty() {
             return Err(Fallback::Withheld);
         }

@@ -38,6 +38,7 @@ fn check_document(document: &mut Document, import: &mut ImportContext<'_>) -> Re
     require((1..NUMBER_MAX).contains(&document.version), "version")?;
     require(is_within(document.created_at, 0), "created_at")?;
     require(is_within(document.updated_at, 0), "updated_at")?;
+    require(document.written_at.is_none_or(|time| is_within(time, 0)), "written_at")?;
     require(are_valid_files(&document.files, document.version), "files")?;
     require(is_valid_access(&document.access), "access")?;
     require(document.releases.len() <= protocol::documents::RELEASES_MAX, "releases")?;

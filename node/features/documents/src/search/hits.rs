@@ -8,11 +8,12 @@ use api::blocks::Location;
 use api::search::{PassageMark, TextSpan};
 use base::shares::CpuTime;
 use protocol::TenantId;
-use protocol::documents::Unit;
 use protocol::documents::search::PassageMatch;
+use protocol::documents::{Release, Unit};
 use search::answer::{Source, steps};
 use search::keywords::marks;
 use search::outline::{Cursor, Outline};
+use search::passages::sentences;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use web::app::App;
@@ -56,6 +57,9 @@ pub struct Hit {
     pub(crate) sequel: String,
     #[serde(skip)]
     pub(crate) withholding: Option<Withholding>,
+    /// Its headings and other labels from earlier passages that are not clean.
+    #[serde(skip)]
+    pub(super) marked_labels: Vec<String>,
 }
 
 /// The part of a hit that answers leave out.
@@ -90,20 +94,26 @@ impl Hit {
 
     /// Whether a heading or another label repeats a withheld sentence.
     pub(crate) fn withholds(&self, label: &str) -> bool {
-        let sentences = self.withholding.iter().flat_map(|it| &it.sentences);
-        sentences
-            .map(|bytes| &self.text[bytes.clone()])
-            .any(|own| label.contains(own) || own.ends_with(label))
+        let withheld = self.withholding.iter().flat_map(|it| &it.sentences);
+        let mut lines = withheld.flat_map(|bytes| self.text[bytes.clone()].lines()).map(str::trim);
+        self.marked_labels.iter().any(|marked| marked == label)
+            || lines.any(|own| !own.is_empty() && label.contains(own) || own.contains(label))
     }
 
-    /// The day in the field `date` of its metadata, or else that of its version.
+    /// Whether a person has overruled the scan of a title or of some sentences.
+    pub(crate) fn is_released(&self, text: &str) -> bool {
+        let has = |text: &str| self.found.releases.contains(&Release::of(text));
+        self.found.is_trusted || has(text) || sentences(text).all(|bytes| has(&text[bytes]))
+    }
+
+    /// The day in the field `date` of its metadata, or else that on which its text was written.
     pub(crate) fn date(&self) -> Option<String> {
         #[derive(Deserialize)]
         struct Dated {
             date: String,
         }
         let own = serde_json::from_str::<Dated>(self.metadata.get()).ok().map(|it| it.date);
-        let mut both = own.into_iter().chain(self.found.updated_at.map(|time| time.to_string()));
+        let mut both = own.into_iter().chain(self.found.written_at.map(|time| time.to_string()));
         both.find_map(|time| search::fields::day(&time).map(str::to_owned))
     }
 }
@@ -193,6 +203,7 @@ fn hits_in(
                 .unwrap_or_default(),
             sequel: whole[bytes.end..step_end].to_owned(),
             withholding: None,
+            marked_labels: Vec::new(),
         });
     }
     Some(hits)

@@ -11,7 +11,7 @@ use api::search::PassageMark;
 use base::pepper::Pepper;
 use inference::ModelIdentity;
 use protocol::TenantId;
-use protocol::documents::{Judgement, PassageVerdict, Release};
+use protocol::documents::{Judgement, PassageVerdict};
 use protocol::models::Source;
 use search::passages::sentences;
 use web::app::App;
@@ -45,21 +45,45 @@ pub(super) async fn mark(app: &App, tenant: TenantId, hits: &mut [Hit]) -> Resul
     hits.iter_mut().try_for_each(|hit| withhold(hit).ok_or_else(|| not_scanned(Code::Internal)))
 }
 
+/// Scans the headings that hits have from earlier passages, which may be withheld.
+pub(super) async fn mark_labels(
+    app: &App,
+    tenant: TenantId,
+    hits: &mut [Hit],
+) -> Result<(), Problem> {
+    let labels = |hit: &Hit| {
+        let named = [&hit.location.section, &hit.location.table_header].into_iter().flatten();
+        let all = hit.outline.labels().chain(named.map(String::as_str));
+        let is_doubtful = |label: &&str| {
+            !hit.found.has_clean_labels && !hit.text.contains(label) && !hit.is_released(label)
+        };
+        Vec::from_iter(all.filter(is_doubtful).map(str::to_owned))
+    };
+    let mut marked = BTreeSet::from_iter(hits.iter().flat_map(labels));
+    let mut judged =
+        judge(app, tenant, Source::Document, marked.iter().cloned().collect()).await?.into_iter();
+    marked.retain(|_| judged.next() != Some(Judgement::Clean));
+    for hit in hits {
+        hit.marked_labels =
+            labels(hit).into_iter().filter(|label| marked.contains(label)).collect();
+    }
+    Ok(())
+}
+
 /// Withholds the marked sentences that no person has released. `None` if the verdict does not fit the passage.
 fn withhold(hit: &mut Hit) -> Option<()> {
     let PassageVerdict { text, has_attack_in_title } = hit.found.verdict.clone()?;
-    let is_withheld =
-        |text: &str| !hit.found.is_trusted && !hit.found.releases.contains(&Release::of(text));
     let (mark, marked) = match text {
         Judgement::Clean => (None, Vec::new()),
         Judgement::Suspect(marked) => (Some(PassageMark::Suspect), marked),
         Judgement::Attack => (Some(PassageMark::Attack), sentences(&hit.text).collect()),
     };
     hit.verdict = if has_attack_in_title { Some(PassageMark::Attack) } else { mark };
-    let has_title = has_attack_in_title && hit.title.as_deref().is_none_or(is_withheld);
+    let has_title =
+        has_attack_in_title && hit.title.as_deref().is_none_or(|title| !hit.is_released(title));
     let mut withheld = Vec::from_iter(has_title.then_some(0..hit.text.len()));
     for bytes in marked.into_iter().filter(|_| !has_title) {
-        withheld.extend(is_withheld(hit.text.get(bytes.clone())?).then_some(bytes));
+        withheld.extend((!hit.is_released(hit.text.get(bytes.clone())?)).then_some(bytes));
     }
     if withheld.is_empty() {
         return Some(());
@@ -71,9 +95,6 @@ fn withhold(hit: &mut Hit) -> Option<()> {
     hit.quarantined = true;
     hit.withheld = withheld.iter().map(|bytes| span(&hit.text, hit.start, bytes)).collect();
     hit.withholding = Some(Withholding { sentences: withheld, rest, has_title });
-    let mut outline = std::mem::take(&mut hit.outline);
-    outline.retain(|label| !hit.withholds(label));
-    hit.outline = outline;
     Some(())
 }
 
