@@ -22,7 +22,7 @@ mod weights;
 mod wording;
 
 pub use claims::{Claim, check_claims};
-pub use conflicts::contradictions;
+pub use conflicts::{contradictions, differs_only_in_values};
 use evidence::Evidence;
 use question::Question;
 pub use question::{in_context, subject, terms};
@@ -99,6 +99,7 @@ impl<'a> Candidates<'a> {
         weights: &[(String, f32)],
         sources: &[Source<'a>],
     ) -> Self {
+        let is_follow_up = question != subject && question::is_follow_up(question);
         let (question, mut best) = (Question::new(question, subject, weights, sources), Vec::new());
         for (number, source) in sources.iter().enumerate() {
             for (bytes, label, evidence) in evidence::of(&question, source) {
@@ -108,6 +109,8 @@ impl<'a> Candidates<'a> {
         }
         // A line of code is no statement, even if it has all words of the question.
         best.retain(|one| one.evidence.form != Form::Code);
+        // The few words of a follow-up fit many passages, so only its subject can choose among them.
+        best.retain(|one| !is_follow_up || one.evidence.subject != evidence::Subject::Missing);
         best.sort_by(|a, b| b.evidence.log_odds(None).total_cmp(&a.evidence.log_odds(None)));
         // Copies of a sentence are not its rivals.
         let mut seen = HashSet::new();

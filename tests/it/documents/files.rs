@@ -287,6 +287,22 @@ async fn several_rows_may_be_one_document() {
     .await;
 }
 
+#[tier::api]
+async fn a_restricted_row_does_not_move_into_an_open_document() {
+    on_shared_nodes(async |cluster| {
+        let desk = Desk::new(cluster, json!({}), &[("docs/t.csv", "text\nopen\nsecret\n")]).await?;
+        let id = text(&desk.shell().json(IMPORT).await?[1], "id")?;
+        let access = client::documents::NewAccess { restricted: true, grants: Vec::new() };
+        desk.client()?.put_document_access(&id, &access, None).await?;
+        desk.write("docs/t.csv", "text\nsecret\n")?;
+        let refused =
+            format!("{:#}", desk.shell().json(PRUNE).await.err().context("it is refused")?);
+        ensure!(refused.contains("a restricted row has moved to docs/t.csv#1"), "{refused}");
+        desk.prints(&format!("{IMPORT} --restricted"), &["docs/t.csv#1 changed 2"]).await.map(drop)
+    })
+    .await;
+}
+
 #[tier::programs]
 async fn ocr_adds_a_version_keeps_an_edit_and_is_not_repeated() {
     if !has_tesseract() {

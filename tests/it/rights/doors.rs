@@ -176,12 +176,7 @@ async fn outcomes<'a>(
     let mut outcomes = Outcomes::new();
     let mut sent = Vec::from_iter(routes.iter().filter(|route| !route.is_endless()));
     sent.sort_by_key(|route| {
-        // A release names the first version.
-        (
-            route.method != "GET",
-            route.id() != "documents_release",
-            route.method == "DELETE" || route.id() == "erasures_create",
-        )
+        (route.method != "GET", route.method == "DELETE" || route.id() == "erasures_create")
     });
     for route in sent.into_iter().filter(|route| !route.path.starts_with("/signed/")) {
         let mut ids = ids.clone();
@@ -192,6 +187,15 @@ async fn outcomes<'a>(
         if route.id() == "erasures_create" {
             let body = json!({"documents": [ids["documents"]]}).to_string();
             request = Request::post(route.path).bearer(credential).json(body);
+        }
+        if route.id() == "documents_release" {
+            let document =
+                situation.ask("GET", &situation.document, Value::Null).await.unwrap_or_default();
+            let body =
+                json!({"version": document["version"].as_u64().unwrap_or(1), "start": 0, "end": 1});
+            request = Request::post(&format!("{}/release", situation.document))
+                .bearer(credential)
+                .json(body.to_string());
         }
         let response = request.send(&url).await?;
         outcomes.insert(route.id(), outcome(guard, &response).with_context(|| route.name())?);

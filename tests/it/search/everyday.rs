@@ -128,3 +128,41 @@ async fn a_name_that_is_a_greeting_too_is_not_ignored() {
     })
     .await;
 }
+
+#[tier::api]
+async fn two_editions_of_a_list_disagree() {
+    on_shared_nodes(async |cluster| {
+        let [old, new] = [60, 14].map(|days| {
+            format!("These items belong into the travel kit:\n\n- a map\n- {days} stamps")
+        });
+        let answer =
+            ask(&with(cluster, &[&old, &new]).await?, "Which items belong into the travel kit?")
+                .await?;
+        same(
+            "answer",
+            (answer.answer, answer.notice.map(|it| it.reason)),
+            (format!("{new}\n\n{old}"), Some(NoticeReason::Conflict)),
+        )
+    })
+    .await;
+}
+
+#[tier::api]
+async fn a_follow_up_quotes_no_passage_about_another_subject() {
+    on_shared_nodes(async |cluster| {
+        let client =
+            with(cluster, &["Cedar runs on all laptops.", "Parking is free for guests."]).await?;
+        let asked = |question: &str| Question {
+            question: question.to_owned(),
+            conversation_id: Some("c".to_owned()),
+            ..Question::default()
+        };
+        client.ask(&asked("Where does Cedar run?")).await?;
+        same(
+            "citations",
+            client.ask(&asked("Is it free for guests?")).await?.body.citations,
+            Vec::new(),
+        )
+    })
+    .await;
+}

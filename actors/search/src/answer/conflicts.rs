@@ -72,11 +72,18 @@ pub fn contradictions(
     found
 }
 
+/// Whether two steps have the same words, with other values.
+#[must_use]
+pub fn differs_only_in_values(one: &str, other: &str) -> bool {
+    let parts = |text| str::split_whitespace(text).map(|token| value_of(token).ok_or(token));
+    parts(one).map(Result::err).eq(parts(other).map(Result::err)) && parts(one).ne(parts(other))
+}
+
 impl Statement {
     fn of(question: &Question, source: &Source<'_>, text: &str) -> Self {
         let text = &text[structure::Label::of(text).map_or(0, |label| label.bytes)..];
         let mut roots = question.roots(text);
-        let asked = question.found_in(&roots);
+        let mut asked = question.found_in(&roots);
         let mut values = Vec::new();
         let mut units = Vec::new();
         let mut counted = BTreeSet::new();
@@ -86,6 +93,13 @@ impl Statement {
             let Some(value) = value_of(token) else { continue };
             let own = question.roots(token);
             others.retain(|word| !own.contains(word));
+            // "Is it 30 days?" proposes a value, where "Is room 30 free?" names its subject.
+            let is_amount = token.contains('%')
+                || tokens.iter().skip(at).take(2).any(|it| unit_of(it).is_some());
+            if question.is_closed && is_amount {
+                asked.retain(|word| !own.contains(word));
+                roots.retain(|word| !own.contains(word));
+            }
             if !own.iter().any(|word| asked.contains(word)) {
                 values.push(value);
                 let near = tokens.iter().take(at + 2).skip(at.saturating_sub(1));

@@ -165,7 +165,7 @@ fn with_other_names(before: &str, question: &str) -> Option<String> {
 }
 
 /// Whether a question depends on an earlier one: it names nothing, and has a word that refers back.
-fn is_follow_up(question: &str) -> bool {
+pub(super) fn is_follow_up(question: &str) -> bool {
     let goes_on = words(question).next().is_some_and(|first| fold(&question[first]) == "and");
     names(question).is_empty() && (goes_on || refers_back(question))
 }

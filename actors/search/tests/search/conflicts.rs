@@ -76,3 +76,12 @@ fn another_unit_or_order_of_values_is_a_contradiction() {
     ];
     assert!(!disagree("Who leads the meeting?", texts));
 }
+
+#[test]
+fn an_amount_in_a_question_for_yes_or_no_does_not_choose_its_source() {
+    assert!(disagree(
+        "Do accounts end after 180 days?",
+        ["A: Accounts end after 180 days.", "B: Accounts end after 90 days."]
+    ));
+    assert!(!disagree("Is room 12 free?", ["A: Room 12 is free.", "B: Room 13 is free."]));
+}

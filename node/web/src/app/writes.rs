@@ -242,6 +242,10 @@ pub fn denied(denial: Denial) -> Problem {
     match denial {
         Denial::Hidden => Problem::not_found(),
         Denial::Scope(Scope::JobsRead) => Problem::lacks(Scope::DocumentsRead),
+        // This scope sets the rules of collections.
+        Denial::Scope(Scope::KeysWrite) => Problem::new(Code::ScopeMissing).detail(
+            "the rules of these collections let only an admin or an API key move the document",
+        ),
         Denial::Scope(_) => Problem::lacks(Scope::DocumentsWrite),
         Denial::Role(role) => {
             let role = api::documents::DocumentRole::from(role).name();

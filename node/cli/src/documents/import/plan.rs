@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::groups::Groups;
 use super::known::{Known, Remote};
-use super::names::with_row;
+use super::names::{file_of_row, with_row};
 use super::original::Original;
 use super::refusal::Refusal;
 use super::sources::{Source, Sources};
@@ -137,7 +137,31 @@ impl Plan {
             plan.coverage.extend(source.id.clone().map(|id| (id, coverage)));
         }
         reader.finish(plan.entries.len())?;
+        plan.check_restricted_rows()?;
         Ok(plan)
+    }
+
+    /// A row is named by its number, so its text goes to another document when a row above it comes or goes.
+    fn check_restricted_rows(&self) -> Result<(), Failure> {
+        let changed = || self.entries.iter().filter(|entry| entry.status != Status::Unchanged);
+        let stored = changed()
+            .filter_map(|entry| entry.document.as_ref())
+            .chain(self.others.by_external_id.values());
+        let restricted =
+            stored.filter(|it| it.restricted == Some(true) && !self.options.restricted);
+        let texts: HashSet<_> = restricted
+            .filter_map(|it| Some((file_of_row(it.external_id.as_ref()?)?, &it.sha256)))
+            .collect();
+        for entry in
+            changed().filter(|it| it.document.as_ref().is_none_or(|it| it.restricted != Some(true)))
+        {
+            let id = entry.external_id.as_deref().unwrap_or_default();
+            if file_of_row(id).is_some_and(|file| texts.contains(&(file, &entry.sha256))) {
+                return Err(Failure::failed(format!("a restricted row has moved to {id}, which is open; nothing was stored"))
+                    .with_hint("import this file with --restricted, or keep its restricted rows in a file of their own"));
+            }
+        }
+        Ok(())
     }
 
     /// Takes a file whose bytes are the stored text. That is several times as fast as a call of the parser process.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use api::search::{CitedAnswer, NoticeReason, SearchNotice, WithheldSource};
-use search::answer::{Sentence, Source, contradictions};
+use search::answer::{Sentence, Source, contradictions, differs_only_in_values};
 use search::words::stems;
 
 use super::Draft;
@@ -27,6 +27,7 @@ impl Draft {
             &self.sources(),
             best,
         );
+        all.extend(self.other_editions(best));
         all.insert(0, best.clone());
         let mut seen = HashSet::new();
         all.retain(|sentence| seen.insert(&hits[sentence.source].document_id));
@@ -37,6 +38,27 @@ impl Draft {
         all.truncate(RIVALS_MAX);
         all.sort_by_cached_key(age);
         (all.len() > 1).then_some(all)
+    }
+
+    /// The copies of a sentence that announce the same list or code with other values.
+    fn other_editions(&self, chosen: &Sentence) -> Vec<Sentence> {
+        let hits = &self.found.hits;
+        let own = &hits[chosen.source];
+        let Some(lead) = own.text.get(chosen.bytes.clone()).filter(|it| it.ends_with(':')) else {
+            return Vec::new();
+        };
+        let step = |hit: &Hit, start: usize| [&hit.source().text[start..], &hit.sequel].concat();
+        let named = |hit: &Hit| {
+            let labels = HashSet::<_>::from_iter(hit.source().labels().flat_map(stems));
+            self.found.weights.iter().filter(|(asked, _)| labels.contains(asked)).count()
+        };
+        let copies = hits.iter().enumerate().filter_map(|(source, hit)| {
+            let start = hit.source().text.find(lead).filter(|_| named(hit) >= named(own))?;
+            differs_only_in_values(&step(own, chosen.bytes.start), &step(hit, start)).then(|| {
+                Sentence { source, bytes: start..start + lead.len(), support: chosen.support }
+            })
+        });
+        copies.collect()
     }
 
     /// Adds the reason of a refusal with the closest passages, and the withheld passages that may answer.
