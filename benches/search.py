@@ -4,7 +4,6 @@
     search.py withheld FOLDER           harmless *.txt in one folder for each kind
     search.py languages FILE            XQuAD by words, beside bm25s (pip install bm25s PyStemmer)
     search.py gain CRANFIELD QUERIES    the gain of `hybrid`, and that of the reranker on so many of the queries
-    search.py filters DOCUMENTS         the time of a search among so many generated documents
 
 Give each run a new tenant, because the scores depend on all its documents. `skep` must be on the PATH.
 """
@@ -153,28 +152,6 @@ def gain(folder: str, reranked: str) -> None:
     print("reranked against hybrid:", difference(ordered, hybrid[: len(ordered)]))
 
 
-def filters(documents: str) -> None:
-    chance = random.Random(1)
-
-    def words(count: int) -> str:
-        return " ".join(f"w{int(10_000 ** chance.random())}" for _ in range(count))
-
-    for first in range(0, int(documents), BATCH):
-        fields = ({"number": at, "client": at % 10_000, "team": at % 100} for at in range(first, first + BATCH))
-        store([{"text": words(20), "metadata": metadata} for metadata in fields])
-    cases = [{}, {"client": 7}, {"number": {"$gte": 500, "$lt": 600}}, {"team": 7}, {"team": {"$lt": 50}}]
-    times: list[list[float]] = [[] for _ in cases]
-    time.sleep(10)
-    for _ in range(100):
-        query = words(4)
-        for case, own in chance.sample(list(zip(cases, times, strict=True)), len(cases)):
-            began = time.perf_counter()
-            search(query, mode="text", limit=10, filter=case)
-            own.append(1e3 * (time.perf_counter() - began))
-    for case, own in zip(cases, times, strict=True):
-        print(f"{json.dumps(case)}: median {statistics.median(own):.1f} ms")
-
-
 if __name__ == "__main__":
-    COMMANDS: list[Callable[..., None]] = [manual, withheld, languages, gain, filters]
+    COMMANDS: list[Callable[..., None]] = [manual, withheld, languages, gain]
     {command.__name__: command for command in COMMANDS}[sys.argv[1]](*sys.argv[2:])

@@ -16,6 +16,7 @@ mod etcd;
 mod extract;
 mod feed;
 mod figures;
+mod filters;
 mod growth;
 mod guardrail;
 mod history;
@@ -118,6 +119,11 @@ enum Command {
     Import(import::Plan),
     /// The CPU time and the memory of an import of your own files
     ImportFiles(import::files::Plan),
+    /// The time of the index for a search, with and without filters
+    Filters {
+        #[arg(long, default_value_t = 1_000_000)]
+        documents: u64,
+    },
     /// Time and memory of nodes that scan a Parquet file and a .jsonl.zst of 50 MiB of text each
     Packed(uploads::packed::Plan),
     #[command(flatten)]
@@ -194,6 +200,7 @@ async fn run(command: Command) -> Result<()> {
         }
         Command::Uploads(plan) => uploads::run(&plan).await,
         Command::Import(plan) => import::run(&plan).await,
+        Command::Filters { documents } => filters::run(documents),
         Command::ImportFiles(plan) => import::files::run(&plan).await,
         Command::Packed(plan) => uploads::packed::run(&plan).await,
         Command::Retrieval(command) => Box::pin(retrieval::run(command)).await,

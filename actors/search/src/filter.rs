@@ -1,4 +1,4 @@
-//! Reads a filter for metadata, in the syntax of MongoDB, as a condition on the terms of [`crate::fields`].
+//! Reads a filter for metadata, with operators such as `$gte`, as a condition on the terms of [`crate::fields`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Not, Range};

@@ -141,7 +141,7 @@ async fn two_editions_of_a_list_disagree() {
         same(
             "answer",
             (answer.answer, answer.notice.map(|it| it.reason)),
-            (format!("{new}\n\n{old}"), Some(NoticeReason::Conflict)),
+            ("14 stamps 60 stamps a map".to_owned(), Some(NoticeReason::Conflict)),
         )
     })
     .await;

@@ -10,6 +10,7 @@ use crate::words::{fold, words};
 /// The share of common words from which two sentences make the same statement, apart from a value or a negation.
 const SAME_WORDS_MIN: f32 = 0.6;
 const NUMBERS: &str = "zero one two three four five six seven eight nine ten eleven twelve";
+const ORDINALS: &str = "first second third fourth fifth sixth seventh eighth ninth tenth";
 const OTHER_VALUES: &str = "fourteen fifteen twenty thirty forty fifty sixty ninety hundred thousand \
     monday tuesday wednesday thursday friday saturday sunday january february march april june july august \
     september october november december";
@@ -54,15 +55,22 @@ pub fn contradictions(
     let Some(own) = own.filter(|it| !it.values.is_empty() || question.is_closed) else {
         return Vec::new();
     };
+    let beside: HashSet<_> = quotes(source).into_iter().map(|it| &source.text[it.bytes]).collect();
     let mut found = Vec::new();
     for (number, source) in sources.iter().enumerate().filter(|&(at, _)| at != chosen.source) {
-        let rival = quotes(source).into_iter().find(|quote| {
+        let rivals = quotes(source).into_iter().filter_map(|quote| {
             let text = &source.text[quote.bytes.clone()];
-            matches!(quote.form, Form::Sentence | Form::Row)
+            // A sentence that both sources have is no disagreement between them.
+            let may_differ = matches!(quote.form, Form::Sentence | Form::Row)
                 && !text.ends_with('?')
-                && !question.found_in(&question.roots(text)).is_disjoint(&own.asked)
-                && Statement::of(&question, source, text).contradicts(&own, &question)
+                && !beside.contains(text)
+                && (own.asked.is_empty()
+                    || !question.found_in(&question.roots(text)).is_disjoint(&own.asked));
+            let other = may_differ.then(|| Statement::of(&question, source, text))?;
+            let distance = other.others.symmetric_difference(&own.others).count();
+            other.contradicts(&own, &question).then_some((distance, quote))
         });
+        let rival = rivals.min_by_key(|(distance, _)| *distance).map(|(_, quote)| quote);
         found.extend(rival.map(|it| Sentence {
             source: number,
             bytes: it.bytes,
@@ -107,9 +115,11 @@ impl Statement {
                 counted.extend(question.roots(tokens.get(at + 1).unwrap_or(&"")));
             }
         }
-        if question.value == Some(Value::Name) {
-            values = Vec::from_iter(names(text));
-            values.retain(|name| !asked.contains(name) && !name.starts_with(char::is_numeric));
+        let is_wanted = question.value == Some(Value::Name);
+        let mut named = Vec::from_iter(is_wanted.then(|| names(text)).into_iter().flatten());
+        named.retain(|name| !asked.contains(name) && !name.starts_with(char::is_numeric));
+        if !named.is_empty() {
+            values = named;
             units.clear();
             others.retain(|word| !values.contains(word));
         }
@@ -168,9 +178,15 @@ fn unit_of(token: &str) -> Option<&'static str> {
 fn value_of(token: &str) -> Option<String> {
     let bare = token.trim_matches(|sign: char| !sign.is_alphanumeric());
     if bare.starts_with(char::is_numeric) {
-        return Some(bare.strip_suffix(".00").unwrap_or(bare).replace(',', ""));
+        let short =
+            [".00", "st", "nd", "rd", "th"].iter().find_map(|ending| bare.strip_suffix(ending));
+        return Some(short.unwrap_or(bare).replace(',', ""));
     }
     let word = fold(&bare[words(bare).next()?]);
-    let number = NUMBERS.split(' ').position(|name| name == word).map(|number| number.to_string());
+    let number = (0..)
+        .zip(NUMBERS.split(' '))
+        .chain((1..).zip(ORDINALS.split(' ')))
+        .find(|&(_, name)| name == word)
+        .map(|(number, _): (u8, _)| number.to_string());
     number.or_else(|| (is_in(OTHER_VALUES, &word) || bare == "May").then(|| word.into_owned()))
 }

@@ -85,3 +85,25 @@ fn an_amount_in_a_question_for_yes_or_no_does_not_choose_its_source() {
     ));
     assert!(!disagree("Is room 12 free?", ["A: Room 12 is free.", "B: Room 13 is free."]));
 }
+
+#[test]
+fn an_ordinal_is_a_value_in_a_sentence_and_in_a_step() {
+    let day =
+        |other| disagree("When is Family Day?", ["A: Family Day is the third Monday.", other]);
+    assert!(day("B: Family Day is the second Monday.") && !day("B: Family Day is the 3rd Monday."));
+    let steps = ["Closed:\n- Second Monday", "Closed:\n- 3rd Monday", "Open:\n- Second Monday"];
+    assert_eq!(
+        steps.map(|it| search::answer::differs_only_in_values("Closed:\n- Third Monday", it)),
+        [true, false, false]
+    );
+}
+
+#[test]
+fn numbers_count_if_no_name_answers_but_not_those_that_both_sources_have() {
+    assert!(disagree(
+        "Who may ask for leave?",
+        ["A: Staff of 1 year may ask for leave.", "B: Staff of 2 years may ask for leave."]
+    ));
+    let both = "A: Paid leave for a child is 14 days. Paid leave for a friend is 7 days.";
+    assert!(!disagree("How long is paid leave?", [both, both]));
+}
