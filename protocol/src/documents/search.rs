@@ -223,7 +223,7 @@ impl Scope {
     }
 }
 
-/// What is looked up in a [`Scope`].
+/// A search or a list within a [`Scope`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lookup {
     Passages(PassageQuery),
@@ -407,7 +407,7 @@ pub struct PassageMatch {
     pub next_mark: Option<usize>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub releases: BTreeSet<Release>,
-    /// Nothing of its collection is withheld.
+    /// Its collection is trusted, so answers quote it whatever its verdict.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_trusted: bool,
     /// When its text was last changed.

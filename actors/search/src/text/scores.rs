@@ -1,5 +1,5 @@
-//! Finds the passages with the highest BM25 scores for the stems of a question, in memory that does not grow with the
-//! index.
+//! Finds the passages with the highest BM25 scores for the keywords of a question. Memory grows with the index only
+//! for a keyword with several forms, and for a list of all matching texts.
 //!
 //! Invariant: the scores of a passage are added in the order of the stems, so it has the same sum in the store and
 //! among the recent texts.
