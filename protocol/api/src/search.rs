@@ -43,7 +43,7 @@ pub struct PassageHit {
     /// Whether answers withhold the passage or a part of it. Personal data does not count.
     #[serde(default)]
     pub quarantined: bool,
-    /// What a scan finds in the passage or in the title, also after a release. Absent if both are clean.
+    /// The verdict on the passage or on the title, also after a release. Absent if both are clean.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<PassageMark>,
     /// The sentences that answers withhold.

@@ -2243,7 +2243,9 @@ class Citation(Location):
     """
 
     date: str | None = None
-    """The day in the field `date` of the document's metadata, or else that of its version."""
+    """The day in the field `date` of the document's metadata, or else that on which its text was
+    written.
+    """
     document_id: str
     end: int
     score: float

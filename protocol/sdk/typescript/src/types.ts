@@ -447,7 +447,10 @@ export interface Checked {
  * characters.
  */
 export interface Citation extends Location {
-  /** The day in the field `date` of the document's metadata, or else that of its version. */
+  /**
+   * The day in the field `date` of the document's metadata, or else that on which its text was
+   * written.
+   */
   date?: string | null;
   document_id: string;
   end: number;
