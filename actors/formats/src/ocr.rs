@@ -6,12 +6,13 @@ mod skew;
 #[cfg(test)]
 mod tests;
 
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use image::GrayImage;
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{ReadError, shortened};
@@ -120,15 +121,12 @@ impl Tesseract {
     }
 
     fn run(&self, arguments: &[&str], input: &[u8]) -> Result<String, ReadError> {
-        let mut command = Command::new(&self.program);
-        command.args(arguments).env_clear().env("OMP_THREAD_LIMIT", "1");
-        command.envs(self.data.iter().map(|data| ("TESSDATA_PREFIX", data)));
-        let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        // The program reads all of its input before it writes. If it ends earlier, its status has the cause.
-        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input));
-        let output = child.wait_with_output()?;
-        if output.status.signal() == Some(rustix::process::Signal::TERM.as_raw()) {
+        let mut output = self.output(arguments, input)?;
+        // No limit sends this signal. The page may still be its cause, so there is no third try.
+        if output.status.signal() == Some(Signal::KILL.as_raw()) {
+            output = self.output(arguments, input)?;
+        }
+        if output.status.signal() == Some(Signal::TERM.as_raw()) {
             return Err(ReadError::Unavailable("OCR was stopped".to_owned()));
         }
         if !output.status.success() {
@@ -137,6 +135,17 @@ impl Tesseract {
             return Err(ReadError::Crashed(shortened(cause)));
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<Output> {
+        let mut command = Command::new(&self.program);
+        command.args(arguments).env_clear().env("OMP_THREAD_LIMIT", "1");
+        command.envs(self.data.iter().map(|data| ("TESSDATA_PREFIX", data)));
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        // The program reads all of its input before it writes. If it ends earlier, its status has the cause.
+        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input));
+        child.wait_with_output()
     }
 }
 

@@ -141,3 +141,13 @@ fn a_missing_program_or_language_is_named() {
         assert!(error.to_string().contains("tesseract-ocr-xyz"));
     }
 }
+
+#[test]
+fn a_killed_program_runs_once_more() {
+    let shell = Tesseract { program: "/bin/sh".into(), languages: String::new(), data: None };
+    let folder = tempfile::tempdir().expect("a folder");
+    let script = r#"cd "$0"; [ -e ran ] || { : >ran; kill -9 $$; }; echo read"#;
+    let output = shell.run(&["-c", script, &folder.path().to_string_lossy()], &[]);
+    assert_eq!(output.expect("a second run"), "read\n");
+    assert!(shell.run(&["-c", "kill -9 $$"], &[]).is_err());
+}
