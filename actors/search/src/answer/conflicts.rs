@@ -178,9 +178,10 @@ fn unit_of(token: &str) -> Option<&'static str> {
 fn value_of(token: &str) -> Option<String> {
     let bare = token.trim_matches(|sign: char| !sign.is_alphanumeric());
     if bare.starts_with(char::is_numeric) {
-        let short =
-            [".00", "st", "nd", "rd", "th"].iter().find_map(|ending| bare.strip_suffix(ending));
-        return Some(short.unwrap_or(bare).replace(',', ""));
+        let short = ["st", "nd", "rd", "th"].iter().find_map(|ending| bare.strip_suffix(ending));
+        let sign =
+            if token.trim_start_matches(['(', '*']).starts_with(['-', '−']) { "-" } else { "" };
+        return Some(sign.to_owned() + &plain_number(short.unwrap_or(bare)));
     }
     let word = fold(&bare[words(bare).next()?]);
     let number = (0..)
@@ -189,4 +190,22 @@ fn value_of(token: &str) -> Option<String> {
         .find(|&(_, name)| name == word)
         .map(|(number, _): (u8, _)| number.to_string());
     number.or_else(|| (is_in(OTHER_VALUES, &word) || bare == "May").then(|| word.into_owned()))
+}
+
+/// A number without separators of thousands, with a decimal point, and without needless zeros after it.
+fn plain_number(written: &str) -> String {
+    let mut parts = written.split([',', '.']).peekable();
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    let is_group = |part: &&str| part.bytes().take_while(u8::is_ascii_digit).count() == 3;
+    while let Some(group) = parts.next_if(|part| plain != "0" && is_group(part)) {
+        plain.push_str(group);
+    }
+    match Vec::from_iter(parts)[..] {
+        [] => plain,
+        [fraction] => {
+            format!("{plain}.{}", fraction.trim_end_matches('0')).trim_end_matches('.').to_owned()
+        }
+        // A date or a version.
+        _ => written.to_owned(),
+    }
 }

@@ -107,3 +107,16 @@ fn numbers_count_if_no_name_answers_but_not_those_that_both_sources_have() {
     let both = "A: Paid leave for a child is 14 days. Paid leave for a friend is 7 days.";
     assert!(!disagree("How long is paid leave?", [both, both]));
 }
+
+#[test]
+fn numbers_are_compared_by_their_values_in_any_notation() {
+    let differ = |pair: [&str; 2]| {
+        let [one, other] = pair.map(|number| format!("A: The limit is {number} degrees."));
+        disagree("What is the limit?", [&one, &other])
+    };
+    assert_eq!(
+        [["1,5", "15"], ["-18", "18"], ["0.125", "125"], ["1.2.10", "1.2.1"]].map(differ),
+        [true; 4]
+    );
+    assert_eq!([["40,00", "40"], ["1.200,50", "1,200.5"], ["1,5", "1.50"]].map(differ), [false; 3]);
+}
