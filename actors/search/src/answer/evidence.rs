@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use super::Source;
+use super::forms::meaning;
 use super::question::{
     Neighbours, Question, Value, is_in, is_negated, refers_back, with_neighbours,
 };
@@ -50,7 +51,7 @@ pub(super) struct Evidence {
     pub(super) has_substitute: bool,
     /// Only the [category](Question::category) is missing.
     pub(super) lacks_category: bool,
-    /// The question is negated, and the sentence is not.
+    /// The sentence has no negation, although the question has one, or has the opposite of one of its words.
     pub(super) lacks_negation: bool,
     /// The question asks for more than yes or no, and the sentence has no word beyond those of the question.
     pub(super) only_repeats: bool,
@@ -173,7 +174,9 @@ impl Passage<'_> {
             new_words: count(roots.iter().map(String::as_str).filter(|root| !question.has(root))),
             has_substitute: matches!(missing[..], [word] if follows_alike(question, word, sentence)),
             lacks_category: matches!(missing[..], [word] if question.category.as_deref() == Some(word)),
-            lacks_negation: question.is_negated && !is_negated(sentence) && !is_negated(label),
+            lacks_negation: (question.is_negated || has_opposite(question, &missing, &roots))
+                && !is_negated(sentence)
+                && !is_negated(label),
             only_repeats: !question.is_closed && roots.iter().all(|root| question.has(root)),
             defines: question.asks_for_definition
                 && self.follows_label
@@ -247,6 +250,16 @@ fn follows_alike(question: &Question, missing: &str, sentence: &str) -> bool {
     let Some([_, before @ Some(_), _]) = question.neighbours.get(missing) else { return false };
     with_neighbours(sentence, question.language)
         .any(|(word, [_, other, _])| other == *before && !question.has(&word))
+}
+
+/// Whether a sentence has the opposite of a missing word, as "paid" is of "unpaid". It still answers yes or no.
+fn has_opposite(question: &Question, missing: &[&str], roots: &[String]) -> bool {
+    let negates = |word: &str, base: &str| {
+        word.strip_prefix("un").is_some_and(|rest| rest.len() > 3 && meaning(rest) == base)
+    };
+    let mut new = roots.iter().filter(|root| !question.has(root));
+    !question.is_closed
+        && new.any(|root| missing.iter().any(|word| negates(word, root) || negates(root, word)))
 }
 
 fn is_question(sentence: &str) -> bool {

@@ -132,3 +132,13 @@ fn common_words_single_out_a_sentence_only_among_few_passages() {
     assert!(is_answered(7.0, 10_000));
     assert!(is_answered(9.0, 10_000_000));
 }
+
+#[test]
+fn a_sentence_about_the_opposite_is_no_answer() {
+    let rule = |kind| format!("Employees get 25 days of {kind} leave in each calendar year.");
+    let ask = |stated, asked| {
+        cited("", &rule(stated), &format!("How many days of {asked} leave do employees get?"))
+    };
+    assert_eq!([ask("paid", "unpaid"), ask("unpaid", "paid")], ["", ""]);
+    assert_eq!(ask("unpaid", "unpaid"), rule("unpaid"));
+}
