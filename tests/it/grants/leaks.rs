@@ -227,3 +227,24 @@ async fn a_hash_gives_no_content_of_another_user() {
     })
     .await;
 }
+
+#[tier::api]
+async fn a_user_cannot_change_a_refused_file_that_is_hidden() {
+    on_shared_nodes(async |cluster| {
+        const REPORT: &str = "POST /v1/documents/refused";
+        let team = Team::on(cluster).await?;
+        let editor = team.user("editor", "editor").await?;
+        let hidden =
+            json!({"restricted": true, "files": [{"external_id": "a.pdf", "reason": "damaged"}]});
+        team.send(&team.key, REPORT, hidden).await?.ok(200)?;
+        for file in
+            [json!({"external_id": "a.pdf", "reason": "mine"}), json!({"external_id": "a.pdf"})]
+        {
+            team.send(&editor, REPORT, json!({"files": [file]})).await?.ok(200)?;
+            let listed = team.get(&team.key, "/v1/documents/refused").await?.ok(200)?;
+            same("reason", &listed["data"][0]["reason"], &json!("damaged"))?;
+        }
+        Ok(())
+    })
+    .await;
+}

@@ -159,17 +159,25 @@ async fn report(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Report>) -
     let Report { collection, is_restricted, files } = body.value;
     let listed = files.iter().filter(|(_, reason)| reason.is_some()).count();
     let changed = RefusedFilesChanged { listed, removed: files.len() - listed };
-    let write = |(external_id, reason): (String, Option<String>)| match reason {
-        Some(reason) => Write::put(&Refused {
-            collection: collection.clone(),
-            external_id,
-            reason,
-            is_restricted,
-        }),
-        None => Ok(Write::Delete(RecordId::of::<Refused>(
-            ExternalId::record(collection.as_ref(), &external_id).key,
-        ))),
-    };
-    let writes = files.into_iter().map(write).collect::<Result<_, _>>().map_err(internal)?;
+    let is_limited = caller.viewpoint(&app).await?.limited_to().is_some();
+    let mut writes = Vec::new();
+    for (external_id, reason) in files {
+        let key = ExternalId::record(collection.as_ref(), &external_id).key;
+        // The response does not tell that a hidden entry has stayed.
+        if is_limited
+            && app
+                .find::<Refused>(caller.tenant, key.clone())
+                .await?
+                .is_some_and(|(it, _)| it.is_restricted)
+        {
+            continue;
+        }
+        let collection = collection.clone();
+        writes.push(match reason {
+            Some(reason) => Write::put(&Refused { collection, external_id, reason, is_restricted })
+                .map_err(internal)?,
+            None => Write::Delete(RecordId::of::<Refused>(key)),
+        });
+    }
     Ok(app.transact(&caller, Vec::new(), writes, &request).await?.respond(StatusCode::OK, &changed))
 }
