@@ -10,6 +10,7 @@ use base::grant::Grant;
 use protocol::codec;
 use protocol::documents::search::{Encoder, Lookup, Mode, PassageQuery, Passages, Scope};
 use protocol::prices::Meter;
+use protocol::versions::ProtocolRange;
 use search::answer::reading::{labelled, probability};
 use serde::Serialize;
 use web::app::{App, CommittedWrite};
@@ -247,6 +248,8 @@ impl Search {
         } else {
             self.retrieve(app, viewpoint).await?
         };
+        // An older cluster has no further pages.
+        found.next.take_if(|_| app.check_protocol(ProtocolRange::SCOPES).is_err());
         prepare(app, viewpoint, &mut found.hits).await?;
         if purpose == Purpose::Answer {
             Box::pin(quarantine::mark_labels(app, viewpoint.tenant, &mut found.hits)).await?;
