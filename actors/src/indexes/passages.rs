@@ -136,7 +136,7 @@ impl Corpus {
             verdict: None,
             former_verdict: None,
             has_clean_labels: false,
-            next_mark: None,
+            other_marks: Vec::new(),
             releases: document.releases.clone(),
             is_trusted: policy.trusted,
             written_at: document.written_at.or(Some(document.updated_at)),

@@ -14,6 +14,7 @@ use protocol::records::Collection as _;
 use protocol::versions::ProtocolRange;
 use raft::Group;
 use search::Key;
+use search::passages::PASSAGE_BYTES_MAX;
 
 use super::corpus::{Corpus, DetectorId, Progress, key_of};
 use super::vector_file::{self, Row};
@@ -21,6 +22,8 @@ use super::{IndexError, Indexes, unless_lost};
 
 /// Records that are read while the state is locked.
 const READ_RECORDS_MAX: usize = 256;
+/// Marks that a hit carries. The first covers all earlier ones.
+const OTHER_MARKS_MAX: usize = 64;
 
 /// The verdicts of the last marked document that a search has read, for its further hits.
 #[derive(Default)]
@@ -84,15 +87,17 @@ impl Indexes {
         };
         if record.content != content || key_of(document) != content {
             if !record.attacks.is_empty() {
-                passage.next_mark = Some(passage.bytes.end);
+                passage.other_marks.push(passage.bytes.end..passage.of.text.bytes as usize);
                 let rows = self.judged_rows(corpus, &record, rows).await?;
                 passage.former_verdict = self.former_verdict(corpus, rows, passage).await?;
             }
             return Ok(());
         }
         let bytes = passage.bytes.start as u32..passage.bytes.end as u32;
-        let next = record.attacks.iter().find(|marked| marked.end > bytes.end);
-        passage.next_mark = next.map(|marked| marked.start.max(bytes.end) as usize);
+        if !record.attacks.is_empty() {
+            passage.other_marks =
+                other_marks(self.judged_rows(corpus, &record, rows).await?, &bytes);
+        }
         if record.has_attack_in(&bytes) {
             let has_attack_in_title = record.attacks.contains(&vector_file::TITLE);
             let whole = PassageVerdict { text: Judgement::Attack, has_attack_in_title };
@@ -120,7 +125,7 @@ impl Indexes {
         Ok(row.map(|row| Judgement::of_result(&row.vector)))
     }
 
-    /// The verdicts of a document that has a mark.
+    /// The verdicts of a document that has a mark. If their blob is lost, each mark of the record counts as an attack.
     pub(super) async fn judged_rows<'a>(
         &self,
         corpus: &Corpus,
@@ -129,9 +134,12 @@ impl Indexes {
     ) -> Result<&'a [Row], IndexError> {
         let JudgedPassages::Blob(file) = record.passages else { return Ok(&[]) };
         if last.file != Some(file) {
-            let bytes =
-                unless_lost(self.blobs.of(corpus.tenant).get(file).await)?.unwrap_or_default();
-            *last = JudgedRows { file: Some(file), rows: vector_file::rows(&bytes).collect() };
+            let attack = |bytes| Row { hash: 0, bytes, vector: Judgement::Attack.to_result() };
+            let rows = match unless_lost(self.blobs.of(corpus.tenant).get(file).await)? {
+                Some(bytes) => vector_file::rows(&bytes).collect(),
+                None => record.attacks.iter().cloned().map(attack).collect(),
+            };
+            *last = JudgedRows { file: Some(file), rows };
         }
         Ok(&last.rows)
     }
@@ -194,6 +202,30 @@ pub(super) fn verdict_of(rows: &[Row], bytes: &Range<u32>) -> Option<PassageVerd
     Some(PassageVerdict { text, has_attack_in_title: rows[0].is_title() && rows[0].is_attack() })
 }
 
+/// The marked bytes before a passage, and after it as far as a step can reach.
+fn other_marks(rows: &[Row], passage: &Range<u32>) -> Vec<Range<usize>> {
+    let reach = passage.end + PASSAGE_BYTES_MAX as u32;
+    let mut marks = Vec::new();
+    for row in rows
+        .iter()
+        .filter(|row| !row.is_title() && row.bytes != *passage && row.bytes.start < reach)
+    {
+        let start = row.bytes.start as usize;
+        match Judgement::of_result(&row.vector) {
+            Judgement::Clean => {}
+            Judgement::Suspect(own) => {
+                marks.extend(own.iter().map(|it| start + it.start..start + it.end))
+            }
+            Judgement::Attack => marks.push(start..row.bytes.end as usize),
+        }
+    }
+    let joined = marks.drain(..marks.len().saturating_sub(OTHER_MARKS_MAX)).next();
+    if let Some(first) = joined {
+        marks[0].start = first.start;
+    }
+    marks
+}
+
 /// Returns whether there may be more.
 async fn read_some(
     group: &Group,
@@ -214,4 +246,24 @@ async fn read_some(
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(start: u32, judgement: &Judgement) -> Row {
+        Row { hash: 0, bytes: start..start + 8, vector: judgement.to_result() }
+    }
+
+    #[test]
+    fn a_hit_carries_the_marks_around_it() {
+        let suspect = Judgement::Suspect(vec![0..2, 5..8]);
+        let attack = Judgement::Attack;
+        let rows = [row(0, &attack), row(10, &suspect), row(20, &suspect), row(5_000, &attack)];
+        assert_eq!(other_marks(&rows, &(10..18)), [0..8, 20..22, 25..28]);
+        let many = Vec::from_iter((0..100).map(|at| row(at * 10, &attack)));
+        let marks = other_marks(&many, &(1_000..1_008));
+        assert_eq!((marks.len(), &marks[0]), (OTHER_MARKS_MAX, &(0..368)));
+    }
 }

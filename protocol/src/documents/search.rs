@@ -402,9 +402,9 @@ pub struct PassageMatch {
     /// Stored verdicts mark nothing before the passage, so its headings are clean.
     #[serde(default)]
     pub has_clean_labels: bool,
-    /// The first byte after the passage that a stored verdict may mark.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_mark: Option<usize>,
+    /// The bytes that stored verdicts may mark in other passages, which can have its headings or the rest of its step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_marks: Vec<Range<usize>>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub releases: BTreeSet<Release>,
     /// Its collection is trusted, so answers quote it whatever its verdict.

@@ -1,19 +1,19 @@
 //! The answer that consists of sentences or steps of the passages. Invariant: it quotes no withheld sentence.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
 use api::search::{Citation, CitedAnswer, Correction, TextSpan};
-use protocol::documents::Judgement;
 use search::answer::reading::{Judge, Reading};
 use search::answer::steps::Need;
 use search::answer::{Candidates, Sentence, Source, in_context};
 use search::vectors::cosine;
-use search::words::words;
+use search::words::{stems, words};
 use tracing::warn;
 use web::boxed;
 
 use super::{Draft, NO_ANSWER};
-use crate::search::hits::span;
+use crate::search::hits::{Withholding, span};
 use crate::search::pairs::Pairs;
 use crate::search::{Hit, Retrieved, indexes, quarantine};
 
@@ -127,7 +127,7 @@ impl Draft {
     /// Extends a sentence to the end of its step, if it announces one or the question asks for one.
     async fn completed(&self, mut sentence: Sentence) -> Sentence {
         let hit = &self.found.hits[sentence.source];
-        let clean = clean_part(hit, &sentence.bytes);
+        let clean = self.clean_part(hit, &sentence.bytes);
         let bytes = &mut sentence.bytes;
         *bytes = bytes.start.max(clean.start)..bytes.end.min(clean.end);
         let has_more_lines = hit.text[bytes.end..].contains('\n') || !hit.sequel.is_empty();
@@ -140,22 +140,38 @@ impl Draft {
         if is_step
             && clean.end == hit.text.len()
             && !hit.sequel.is_empty()
-            && self.has_clean_sequel(hit).await
+            && Box::pin(quarantine::has_clean_sequel(&self.app, self.grant.tenant(), hit)).await
         {
             bytes.end += hit.sequel.len();
         }
         sentence
     }
 
-    async fn has_clean_sequel(&self, hit: &Hit) -> bool {
-        let source = protocol::models::Source::Document;
-        let judged = Box::pin(quarantine::judge(
-            &self.app,
-            self.grant.tenant(),
-            source,
-            vec![hit.sequel.clone()],
-        ));
-        hit.found.is_trusted || judged.await.is_ok_and(|all| all == [Judgement::Clean])
+    /// Of the runs of a passage between its withheld sentences, the one whose part of some bytes fits the question best.
+    pub(super) fn clean_part(&self, hit: &Hit, bytes: &Range<usize>) -> Range<usize> {
+        let Some(Withholding { sentences, .. }) = &hit.withholding else {
+            return 0..hit.text.len();
+        };
+        let starts = [0].into_iter().chain(sentences.iter().map(|it| it.end));
+        let ends = sentences.iter().map(|it| it.start).chain([hit.text.len()]);
+        let runs = starts.zip(ends).map(|(start, end)| {
+            let start = end - hit.text[start..end].trim_start().len();
+            start..start + hit.text[start..end].trim_end().len()
+        });
+        let fit = |run: &Range<usize>| {
+            let part = hit
+                .text
+                .get(run.start.max(bytes.start)..run.end.min(bytes.end))
+                .unwrap_or_default();
+            (self.asked_among(stems(part)), part.len())
+        };
+        runs.max_by_key(fit).unwrap_or_default()
+    }
+
+    /// The number of the question's stems that are among these.
+    pub(super) fn asked_among(&self, stems: impl Iterator<Item = String>) -> usize {
+        let stems = HashSet::<_>::from_iter(stems);
+        self.found.weights.iter().filter(|(asked, _)| stems.contains(asked)).count()
     }
 
     /// The number of passages that the search has chosen from, or 0 if it is unknown.
@@ -192,19 +208,6 @@ pub(super) fn corrected(question: &str, corrections: &[Correction]) -> String {
         }
     }
     text
-}
-
-/// The run of a passage between its withheld sentences that has most of some bytes.
-pub(super) fn clean_part(hit: &Hit, bytes: &Range<usize>) -> Range<usize> {
-    let withheld = || hit.withholding.iter().flat_map(|it| &it.sentences);
-    let starts = [0].into_iter().chain(withheld().map(|it| it.end));
-    let ends = withheld().map(|it| it.start).chain([hit.text.len()]);
-    let runs = starts.zip(ends).map(|(start, end)| {
-        let start = end - hit.text[start..end].trim_start().len();
-        start..start + hit.text[start..end].trim_end().len()
-    });
-    runs.max_by_key(|run| run.end.min(bytes.end).saturating_sub(run.start.max(bytes.start)))
-        .unwrap_or_default()
 }
 
 pub(super) fn cite(hit: &Hit, sentence: &Sentence) -> Citation {

@@ -7,7 +7,7 @@ use search::answer::{Sentence, Source, contradictions, differs_only_in_values};
 use search::words::stems;
 
 use super::Draft;
-use super::extract::{cite, clean_part};
+use super::extract::cite;
 use crate::search::Hit;
 
 /// The confidence of an answer against which another source may speak.
@@ -15,11 +15,15 @@ const DOUBTFUL_MAX: f32 = 0.5;
 const CLOSEST_MAX: usize = 3;
 /// Documents that are cited for one disagreement.
 const RIVALS_MAX: usize = 4;
+const CONFLICT: &str = "The sources disagree";
 
 impl Draft {
     /// A chosen sentence and those of other documents that contradict it, newest first, if there are any.
     pub(super) fn rivals(&self, best: &Sentence) -> Option<Vec<Sentence>> {
         let hits = &self.found.hits;
+        if hits.iter().all(|hit| hit.document_id == hits[0].document_id) {
+            return None;
+        }
         let mut all = contradictions(
             &self.corrected,
             &self.subject,
@@ -48,10 +52,7 @@ impl Draft {
             return Vec::new();
         };
         let step = |hit: &Hit, start: usize| [&hit.source().text[start..], &hit.sequel].concat();
-        let named = |hit: &Hit| {
-            let labels = HashSet::<_>::from_iter(hit.source().labels().flat_map(stems));
-            self.found.weights.iter().filter(|(asked, _)| labels.contains(asked)).count()
-        };
+        let named = |hit: &Hit| self.asked_among(hit.source().labels().flat_map(stems));
         let copies = hits.iter().enumerate().filter_map(|(source, hit)| {
             let start = hit.source().text.find(lead).filter(|_| named(hit) >= named(own))?;
             differs_only_in_values(&step(own, chosen.bytes.start), &step(hit, start)).then(|| {
@@ -66,7 +67,7 @@ impl Draft {
         let is_refusal = answer.citations.is_empty();
         if is_refusal {
             let passages = self.found.hits.iter().enumerate().filter_map(|(source, hit)| {
-                let bytes = clean_part(hit, &(0..hit.text.len()));
+                let bytes = self.clean_part(hit, &(0..hit.text.len()));
                 (!bytes.is_empty())
                     .then(|| cite(hit, &Sentence { source, bytes, support: hit.score.max(0.0) }))
             });
@@ -113,14 +114,15 @@ impl Draft {
         if choice.judge.is_some() {
             choice.sentences.extend(self.by_words(&sources).await.sentences);
         }
-        let is_asked = |stem: String| self.found.weights.iter().any(|(asked, _)| *asked == stem);
         let may_answer = |&(source, hit): &(usize, &Hit)| {
             hit.withholding.iter().flat_map(|it| &it.sentences).any(|bytes| {
                 let touches = |it: &Sentence| {
                     it.source == source && it.bytes.start < bytes.end && bytes.start < it.bytes.end
                 };
                 choice.sentences.iter().any(touches)
-                    || is_refusal && source == 0 && stems(&hit.text[bytes.clone()]).any(is_asked)
+                    || is_refusal
+                        && source == 0
+                        && self.asked_among(stems(&hit.text[bytes.clone()])) > 0
             })
         };
         let named = hits.iter().enumerate().filter(may_answer).map(|(_, hit)| WithheldSource {
@@ -141,10 +143,14 @@ pub(super) fn note_conflict(answer: &mut CitedAnswer, count: usize) {
         .citations
         .iter()
         .map(|it| name(it.title.as_ref(), &it.document_id, it.date.as_ref()));
-    let detail =
-        format!("The sources disagree: {}.", Vec::from_iter(names.take(count)).join(" and "));
+    let detail = format!("{CONFLICT}: {}.", Vec::from_iter(names.take(count)).join(" and "));
     answer.notice = Some(SearchNotice { reason: NoticeReason::Conflict, detail });
     answer.confidence = answer.confidence.min(DOUBTFUL_MAX);
+}
+
+/// Whether its citations disagree, also if the reason of its notice is a withheld passage.
+pub(super) fn has_conflict(answer: &CitedAnswer) -> bool {
+    answer.notice.as_ref().is_some_and(|notice| notice.detail.starts_with(CONFLICT))
 }
 
 fn note_withheld(answer: &mut CitedAnswer) {

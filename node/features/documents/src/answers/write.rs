@@ -9,6 +9,7 @@ use search::answer::{self, Claim, Source};
 
 use super::extract::{cite, overlap};
 use super::model::{Fallback, LanguageModel};
+use super::notices::has_conflict;
 use super::prompt::Prompt;
 use super::{Draft, NO_ANSWER};
 use crate::search::quarantine;
@@ -76,10 +77,15 @@ impl Draft {
         answer
             .notice
             .take_if(|it| !matches!(it.reason, NoticeReason::Conflict | NoticeReason::Withheld));
-        if answer.notice.as_ref().is_some_and(|it| it.reason == NoticeReason::Conflict) {
+        if has_conflict(answer) {
             // The model may have taken one side.
             answer.citations.retain(|quoted| !is_cited(quoted));
-            citations.append(&mut answer.citations);
+            for mut quoted in answer.citations.drain(..) {
+                let hit = &self.found.hits[quoted.source - 1];
+                let in_prompt = hits.iter().position(|&sent| std::ptr::eq(sent, hit));
+                quoted.source = in_prompt.map_or(hits.len() + quoted.source, |at| at + 1);
+                citations.push(quoted);
+            }
         }
         answer.closest.clear();
         answer.answer = text;

@@ -1,5 +1,6 @@
 //! Turns the matches of the index into hits with their texts and places.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -9,11 +10,11 @@ use api::search::{PassageMark, TextSpan};
 use base::shares::CpuTime;
 use protocol::TenantId;
 use protocol::documents::search::PassageMatch;
-use protocol::documents::{Release, Unit};
+use protocol::documents::{PassageVerdict, Release, Unit};
 use search::answer::{Source, steps};
 use search::keywords::marks;
 use search::outline::{Cursor, Outline};
-use search::passages::sentences;
+use search::passages::{passages_along, sentences};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use web::app::App;
@@ -52,9 +53,12 @@ pub struct Hit {
     /// That of its first line.
     #[serde(skip)]
     pub(crate) outline: Outline,
-    /// The code or the list that the passage leads to, from its end on. It may not have been scanned.
+    /// The code or the list that the passage leads to, from its end on.
     #[serde(skip)]
     pub(crate) sequel: String,
+    /// The passages of the sequel that may lack a stored verdict, each with its first byte in the document.
+    #[serde(skip)]
+    pub(crate) unjudged: Vec<(usize, String)>,
     #[serde(skip)]
     pub(crate) withholding: Option<Withholding>,
     /// Its headings and other labels from earlier passages that are not clean.
@@ -94,10 +98,32 @@ impl Hit {
 
     /// Whether a heading or another label repeats a withheld sentence.
     pub(crate) fn withholds(&self, label: &str) -> bool {
-        let withheld = self.withholding.iter().flat_map(|it| &it.sentences);
-        let mut lines = withheld.flat_map(|bytes| self.text[bytes.clone()].lines()).map(str::trim);
+        let mut withheld = self.withholding.iter().flat_map(|it| &it.sentences);
         self.marked_labels.iter().any(|marked| marked == label)
-            || lines.any(|own| !own.is_empty() && label.contains(own) || own.contains(label))
+            || withheld.any(|bytes| repeats(label, &self.text[bytes.clone()]))
+    }
+
+    /// Its headings and other labels, without the title.
+    pub(super) fn labels(&self) -> impl Iterator<Item = &str> {
+        let named = [&self.location.section, &self.location.table_header].into_iter().flatten();
+        self.outline.labels().chain(named.map(String::as_str))
+    }
+
+    /// Withholds the labels and the sequel that stored verdicts mark in other passages of its document.
+    fn apply_other_marks(&mut self, whole: &str) {
+        let Range { start, end } = self.found.bytes;
+        for mark in std::mem::take(&mut self.found.other_marks) {
+            let marked = whole.get(mark.clone()).unwrap_or(whole);
+            let is_in_sequel = end < mark.end && mark.start < end + self.sequel.len();
+            let labels = self.labels().filter(|label| mark.start < start && repeats(label, marked));
+            let mut labels = Vec::from_iter(labels.map(str::to_owned));
+            if (is_in_sequel || !labels.is_empty()) && !self.is_released(marked) {
+                self.marked_labels.append(&mut labels);
+                if is_in_sequel {
+                    self.sequel.clear();
+                }
+            }
+        }
     }
 
     /// Whether a person has overruled the scan of a title or of some sentences.
@@ -116,6 +142,11 @@ impl Hit {
         let mut both = own.into_iter().chain(self.found.written_at.map(|time| time.to_string()));
         both.find_map(|time| search::fields::day(&time).map(str::to_owned))
     }
+}
+
+fn repeats(label: &str, marked: &str) -> bool {
+    let mut lines = marked.lines().map(str::trim);
+    lines.any(|line| !line.is_empty() && label.contains(line) || line.contains(label))
 }
 
 /// The hits in the order of their matches, without those whose content is lost. Each text is read once.
@@ -163,6 +194,7 @@ fn hits_in(
     let whole = &searched.text;
     let locator = searched.locator();
     let mut cursor = extras.has_context.then(|| Cursor::along(whole, searched.file_structure()));
+    let passages = LazyCell::new(|| passages_along(whole, searched.file_structure()));
     let mut hits = Vec::new();
     let mut counted = 0;
     let mut start = 0;
@@ -172,9 +204,16 @@ fn hits_in(
         start += Unit::Char.count(whole.get(counted..bytes.start)?);
         counted = bytes.start;
         let step_end = extras.has_context.then(|| steps::end(whole, searched.structure(), &bytes));
-        let is_clean =
-            |&end: &usize| found.is_trusted || found.next_mark.is_none_or(|mark| end <= mark);
-        let step_end = step_end.filter(is_clean).unwrap_or(bytes.end);
+        let step_end = step_end.unwrap_or(bytes.end);
+        let mut unjudged = Vec::new();
+        // Only a document with all its verdicts gives a clean one.
+        if bytes.end < step_end
+            && !found.is_trusted
+            && found.verdict != Some(PassageVerdict::default())
+        {
+            let touched = passages.iter().filter(|it| bytes.end < it.end && it.start < step_end);
+            unjudged.extend(touched.map(|it| (it.start, whole[it.clone()].to_owned())));
+        }
         let spots = locator.spots(&(bytes.start..step_end));
         hits.push(Hit {
             document_id: found.of.id.to_string(),
@@ -202,9 +241,13 @@ fn hits_in(
                 .map(|cursor| cursor.at(bytes.start).clone())
                 .unwrap_or_default(),
             sequel: whole[bytes.end..step_end].to_owned(),
+            unjudged,
             withholding: None,
             marked_labels: Vec::new(),
         });
+    }
+    if extras.has_context {
+        hits.iter_mut().for_each(|hit| hit.apply_other_marks(whole));
     }
     Some(hits)
 }

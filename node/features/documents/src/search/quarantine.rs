@@ -52,22 +52,35 @@ pub(super) async fn mark_labels(
     hits: &mut [Hit],
 ) -> Result<(), Problem> {
     let labels = |hit: &Hit| {
-        let named = [&hit.location.section, &hit.location.table_header].into_iter().flatten();
-        let all = hit.outline.labels().chain(named.map(String::as_str));
         let is_doubtful = |label: &&str| {
             !hit.found.has_clean_labels && !hit.text.contains(label) && !hit.is_released(label)
         };
-        Vec::from_iter(all.filter(is_doubtful).map(str::to_owned))
+        Vec::from_iter(hit.labels().filter(is_doubtful).map(str::to_owned))
     };
     let mut marked = BTreeSet::from_iter(hits.iter().flat_map(labels));
     let mut judged =
         judge(app, tenant, Source::Document, marked.iter().cloned().collect()).await?.into_iter();
     marked.retain(|_| judged.next() != Some(Judgement::Clean));
     for hit in hits {
-        hit.marked_labels =
-            labels(hit).into_iter().filter(|label| marked.contains(label)).collect();
+        let own = labels(hit).into_iter().filter(|label| marked.contains(label));
+        hit.marked_labels.extend(own);
     }
     Ok(())
+}
+
+/// Whether an answer may quote the sequel of a hit. Its passages are scanned whole, because an attack discredits the
+/// sentences around it.
+pub(crate) async fn has_clean_sequel(app: &App, tenant: TenantId, hit: &Hit) -> bool {
+    let texts = hit.unjudged.iter().map(|(_, text)| text.clone()).collect();
+    let Ok(judged) = judge(app, tenant, Source::Document, texts).await else { return false };
+    let end = hit.found.bytes.end + hit.sequel.len();
+    hit.unjudged.iter().zip(judged).all(|((start, text), judgement)| match judgement {
+        Judgement::Clean => true,
+        Judgement::Suspect(marked) => marked.into_iter().all(|bytes| {
+            end <= start + bytes.start || text.get(bytes).is_some_and(|own| hit.is_released(own))
+        }),
+        Judgement::Attack => hit.is_released(text),
+    })
 }
 
 /// Withholds the marked sentences that no person has released. `None` if the verdict does not fit the passage.
