@@ -294,11 +294,33 @@ async fn a_restricted_row_does_not_move_into_an_open_document() {
         let id = text(&desk.shell().json(IMPORT).await?[1], "id")?;
         let access = client::documents::NewAccess { restricted: true, grants: Vec::new() };
         desk.client()?.put_document_access(&id, &access, None).await?;
-        desk.write("docs/t.csv", "text\nsecret\n")?;
-        let refused =
-            format!("{:#}", desk.shell().json(PRUNE).await.err().context("it is refused")?);
-        ensure!(refused.contains("a restricted row has moved to docs/t.csv#1"), "{refused}");
+        for moved in ["text\nsecret\nopen\n", "text\nsecret\n", "text\nmore secret\n"] {
+            desk.write("docs/t.csv", moved)?;
+            let refused =
+                format!("{:#}", desk.shell().json(PRUNE).await.err().context("it is refused")?);
+            ensure!(refused.contains("docs/t.csv#2 may have moved to docs/t.csv#1"), "{refused}");
+        }
         desk.prints(&format!("{IMPORT} --restricted"), &["docs/t.csv#1 changed 2"]).await.map(drop)
+    })
+    .await;
+}
+
+#[tier::api]
+async fn pruning_names_each_document_that_a_hold_keeps() {
+    on_shared_nodes(async |cluster| {
+        let desk =
+            Desk::new(cluster, json!({}), &[("docs/t.csv", "text\none\ntwo\nthree\n")]).await?;
+        let shell = desk.shell();
+        shell.json("documents import docs --recursive --collection cases").await?;
+        shell.json("collection set cases --legal-hold true").await?;
+        desk.write("docs/t.csv", "text\none\n")?;
+        let pruned =
+            shell.json("documents import docs --recursive --collection cases --prune").await;
+        let refused = format!("{:#}", pruned.err().context("it is refused")?);
+        let names =
+            |row| refused.contains(&format!("docs/t.csv#{row}: not deleted: its collection"));
+        ensure!(names(2) && names(3), "{refused}");
+        Ok(())
     })
     .await;
 }

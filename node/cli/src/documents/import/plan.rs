@@ -141,23 +141,26 @@ impl Plan {
         Ok(plan)
     }
 
-    /// A row is named by its number, so its text goes to another document when a row above it comes or goes.
+    /// A row is named by its number, so its text goes to another document when a row above it comes or goes. It may be
+    /// edited on the way, so any new text of an open row could be that of a restricted one which has left its place.
     fn check_restricted_rows(&self) -> Result<(), Failure> {
-        let changed = || self.entries.iter().filter(|entry| entry.status != Status::Unchanged);
-        let stored = changed()
+        let is_restricted = |stored: &&StoredDocument| stored.restricted == Some(true);
+        let changed = || {
+            self.entries
+                .iter()
+                .filter(|it| it.document.as_ref().is_none_or(|stored| stored.sha256 != it.sha256))
+        };
+        let left = changed()
             .filter_map(|entry| entry.document.as_ref())
             .chain(self.others.by_external_id.values());
-        let restricted =
-            stored.filter(|it| it.restricted == Some(true) && !self.options.restricted);
-        let texts: HashSet<_> = restricted
-            .filter_map(|it| Some((file_of_row(it.external_id.as_ref()?)?, &it.sha256)))
-            .collect();
-        for entry in
-            changed().filter(|it| it.document.as_ref().is_none_or(|it| it.restricted != Some(true)))
-        {
+        let left = left.filter(is_restricted).filter_map(|it| it.external_id.as_deref());
+        let by_file: HashMap<_, _> = left.filter_map(|id| Some((file_of_row(id)?, id))).collect();
+        for entry in changed().filter(|it| {
+            !self.options.restricted && it.document.as_ref().filter(is_restricted).is_none()
+        }) {
             let id = entry.external_id.as_deref().unwrap_or_default();
-            if file_of_row(id).is_some_and(|file| texts.contains(&(file, &entry.sha256))) {
-                return Err(Failure::failed(format!("a restricted row has moved to {id}, which is open; nothing was stored"))
+            if let Some(row) = file_of_row(id).and_then(|file| by_file.get(file)) {
+                return Err(Failure::failed(format!("the restricted row {row} may have moved to {id}, which is open; nothing was stored"))
                     .with_hint("import this file with --restricted, or keep its restricted rows in a file of their own"));
             }
         }

@@ -1,4 +1,4 @@
-//! The reasons for which the access of one document refuses a user. Such a document fails alone.
+//! The reasons for which the access of one document, or a legal hold, refuses its change. Such a document fails alone.
 
 use std::fmt;
 
@@ -13,6 +13,7 @@ pub(super) enum Refusal {
     ReadOnly,
     /// The user may not delete the document.
     Undeletable,
+    Held,
 }
 
 impl Refusal {
@@ -26,7 +27,11 @@ impl Refusal {
     }
 
     pub(super) fn of_deletion(error: &ClientError) -> Option<Self> {
-        hints::missing_role(error.problem()?).map(|_| Self::Undeletable)
+        let problem = error.problem()?;
+        if problem.status == 409 && problem.detail.ends_with("is under a legal hold") {
+            return Some(Self::Held);
+        }
+        hints::missing_role(problem).map(|_| Self::Undeletable)
     }
 }
 
@@ -36,6 +41,7 @@ impl fmt::Display for Refusal {
             Self::Hidden => "not stored: its document is restricted, and you have no grant on it",
             Self::ReadOnly => "not stored: you may only read its document",
             Self::Undeletable => "not deleted: you need the role owner on its document",
+            Self::Held => "not deleted: its collection is under a legal hold",
         })
     }
 }

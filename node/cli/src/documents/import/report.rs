@@ -50,8 +50,10 @@ impl Row {
 
 /// Prints the documents that are stored or deleted, also after a failure.
 pub(super) fn results(mut entries: Vec<Entry>, output: Output) -> io::Result<()> {
-    let is_gone =
-        |it: &Entry| it.status == Status::Deleted || it.refusal == Some(Refusal::Undeletable);
+    let is_gone = |it: &Entry| {
+        it.status == Status::Deleted
+            || matches!(it.refusal, Some(Refusal::Undeletable | Refusal::Held))
+    };
     let of_input = |all: &[Entry]| all.iter().filter(|it| !is_gone(it)).count();
     let all = of_input(&entries);
     entries.retain(|entry| entry.pending.is_none());
@@ -97,8 +99,12 @@ pub(super) fn refusals(entries: &[Entry], output: Output) -> Result<(), Failure>
         1 => "1 document is refused".to_owned(),
         count => format!("{count} documents are refused"),
     };
-    Err(Failure::new(Exit::Refused, message)
-        .with_hint("an owner of a document or an admin can give you a grant on it"))
+    let hint = if entries.iter().any(|it| it.refusal == Some(Refusal::Held)) {
+        "import without --prune until the hold is lifted"
+    } else {
+        "an owner of a document or an admin can give you a grant on it"
+    };
+    Err(Failure::new(Exit::Refused, message).with_hint(hint))
 }
 
 /// Prints the documents that an import would create, change or delete.
