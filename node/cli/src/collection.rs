@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use client::collections::{CollectionRules, DocumentCollection};
-use client::{Client, all_pages};
-use serde_json::json;
+use client::collections::{CollectionRules, CollectionSize};
+use client::{Client, ClientError, Retry, all_pages};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::Context;
 use crate::failure::Failure;
@@ -68,12 +69,12 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Get { name } => vec![client.collection(&name).await?.body],
         Command::List => return list(&client, context.output).await,
     };
-    print(collections, context.output)
+    print(&collections, context.output)
 }
 
 /// A user who is no admin sees only the sizes. A suspended tenant and an older cluster have only the rules.
 async fn list(client: &Client, output: Output) -> Result<(), Failure> {
-    let sizes = all_pages(async |cursor| client.collection_sizes(cursor).await).await;
+    let sizes = sizes(client).await;
     let rules = match all_pages(async |cursor| client.collections(cursor).await).await {
         Err(error) if error.status() == Some(403) && sizes.is_ok() => None,
         rules => Some(rules?),
@@ -82,7 +83,7 @@ async fn list(client: &Client, output: Output) -> Result<(), Failure> {
         Ok(sizes) => sizes,
         Err(error) => {
             output.note(&format!("only the collections with rules are listed: {error}"));
-            return print(rules.unwrap_or_default(), output);
+            return print(&rules.unwrap_or_default(), output);
         }
     };
     let none = json!({"retention_days": null, "legal_hold": false, "audit_reads": false, "trusted": false});
@@ -95,23 +96,34 @@ async fn list(client: &Client, output: Output) -> Result<(), Failure> {
         row["documents"] = json!(size.map_or(0, |size| size.documents));
         row["bytes"] = json!(size.map_or(0, |size| size.bytes));
     }
-    let fields = ["name", "documents", "bytes", "retention_days", "legal_hold", "trusted"];
-    Ok(output.items(&Vec::from_iter(rows.into_values()), &fields)?)
+    print(&Vec::from_iter(rows.into_values()), output)
 }
 
-fn print(collections: Vec<DocumentCollection>, output: Output) -> Result<(), Failure> {
+/// Asks once, because a cluster that cannot count yet would keep the command waiting.
+pub(crate) async fn sizes(client: &Client) -> Result<Vec<CollectionSize>, ClientError> {
+    let client = client.clone().with_retry(Retry::NO_RETRY);
+    all_pages(async |cursor| client.collection_sizes(cursor).await).await
+}
+
+/// Scripts read the first four columns by their places.
+fn print(collections: &[impl Serialize], output: Output) -> Result<(), Failure> {
+    const HEADINGS: [&str; 7] =
+        ["NAME", "RETENTION DAYS", "LEGAL HOLD", "CHANGED", "TRUSTED", "DOCUMENTS", "BYTES"];
+    const FIELDS: [&str; 7] =
+        ["name", "retention_days", "legal_hold", "updated_at", "trusted", "documents", "bytes"];
     if output.is_json() {
         return Ok(collections.iter().try_for_each(|collection| output.json(collection))?);
     }
-    let rows = collections.into_iter().map(|collection| {
-        vec![
-            collection.name,
-            collection.retention_days.map(|days| days.to_string()).unwrap_or_default(),
-            if collection.legal_hold { "yes" } else { "no" }.to_owned(),
-            collection.versioned.updated_at,
-            if collection.trusted { "yes" } else { "no" }.to_owned(),
-        ]
-    });
-    Ok(output
-        .table(&["NAME", "RETENTION DAYS", "LEGAL HOLD", "CHANGED", "TRUSTED"], rows.collect())?)
+    let all = Vec::from_iter(collections.iter().map(|collection| json!(collection)));
+    let width =
+        if all.iter().any(|it| it["bytes"].is_number()) { FIELDS.len() } else { FIELDS.len() - 2 };
+    let cell = |value: &Value| match value {
+        Value::Null => String::new(),
+        Value::Bool(is_on) => if *is_on { "yes" } else { "no" }.to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => value.to_string(),
+    };
+    let rows =
+        all.iter().map(|it| Vec::from_iter(FIELDS[..width].iter().map(|field| cell(&it[field]))));
+    Ok(output.table(&HEADINGS[..width], rows.collect())?)
 }

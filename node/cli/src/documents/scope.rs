@@ -1,7 +1,7 @@
 //! The flags that choose the documents of a search, a question or a list.
 
+use client::Client;
 use client::search::DocumentScope;
-use client::{Client, all_pages};
 use serde_json::Value;
 
 use super::Within;
@@ -28,7 +28,7 @@ impl From<Scope> for DocumentScope {
 /// Says after an empty result that its collection does not exist, if the node can tell.
 pub(super) async fn explain_empty(client: &Client, scope: &DocumentScope, output: Output) {
     let Some(name) = &scope.collection else { return };
-    let sizes = all_pages(async |cursor| client.collection_sizes(cursor).await).await;
+    let sizes = crate::collection::sizes(client).await;
     if sizes.is_ok_and(|all| all.iter().all(|size| size.name != *name)) {
         output.note(&format!(
             "there is no collection {name:?} with documents; see `skep collection list`"
