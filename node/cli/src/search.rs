@@ -58,7 +58,8 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 output.json(&answer)?;
             } else {
                 for line in lines(&answer).iter().flat_map(|text| text.lines()) {
-                    output.line(&line.replace(char::is_control, " "))?;
+                    output
+                        .line(&line.replace(|sign: char| sign.is_control() && sign != '\t', " "))?;
                 }
             }
             note_corrections(&answer.corrections, output);
@@ -90,8 +91,10 @@ fn lines(answer: &CitedAnswer) -> Vec<String> {
         .map(|(place, cited)| (if is_quoted { place } else { cited.source }, cited))
         .collect();
     sources.sort_by_key(|&(number, _)| number);
-    let quotes = sources.iter().map(|(number, cited)| format!("{} [{number}]", cited.text));
-    let text = if is_quoted { Vec::from_iter(quotes).join(" ") } else { answer.answer.clone() };
+    // A number must not become a part of quoted code.
+    let joint = if sources.iter().any(|(_, cited)| cited.text.contains('\n')) { "\n" } else { " " };
+    let quotes = sources.iter().map(|(number, cited)| format!("{}{joint}[{number}]", cited.text));
+    let text = if is_quoted { Vec::from_iter(quotes).join(joint) } else { answer.answer.clone() };
     let mut lines = vec![text];
     if let Some(notice) = &answer.notice {
         lines.retain(|_| !answer.citations.is_empty());
