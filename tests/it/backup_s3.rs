@@ -148,7 +148,7 @@ struct Ended {
 }
 
 fn no_secret(bytes: &[u8]) -> bool {
-    let has = |secret: &str| bytes.windows(secret.len()).any(|part| part == secret.as_bytes());
+    let has = |secret: &str| memchr::memmem::find(bytes, secret.as_bytes()).is_some();
     ![SECRET, WRONG, TOKEN].into_iter().any(has)
 }
 

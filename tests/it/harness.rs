@@ -3,17 +3,20 @@
 
 use std::num::NonZero;
 use std::process::ExitCode;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::LocalBoxFuture;
 use libtest_mimic::{Arguments, Failed, Trial};
+use tokio::sync::Semaphore;
 
 use crate::stage::lasting;
 
 /// A test that takes longer waits for an event that will not come.
 const TEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// A test of faults that takes longer mostly waits for timers, so one further test may run beside such tests.
+const TURN: Duration = Duration::from_secs(20);
 const TIMES_FILE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/test-times.tsv");
 
 /// A line for each test that has ended, with its seconds.
@@ -79,13 +82,19 @@ impl Tier {
             return true;
         }
         let selected = tests.len();
+        let turns =
+            Arc::new(Semaphore::new(arguments.test_threads.unwrap_or_else(|| self.threads())));
+        let threads = self.threads() + usize::from(self == Self::Faults);
         let arguments = Arguments {
-            test_threads: arguments.test_threads.or_else(|| Some(self.threads())),
+            test_threads: arguments.test_threads.or(Some(threads)),
             ignored: false,
             ..arguments.clone()
         };
         let started_before = tests::clusters_started();
-        let trials = tests.into_iter().map(|test| Trial::test(test.name(), || test.run()));
+        let trials = tests.into_iter().map(|test| {
+            let turns = Arc::clone(&turns);
+            Trial::test(test.name(), move || test.run(turns))
+        });
         let has_failed = libtest_mimic::run(&arguments, trials.collect()).has_failed();
         let ended = lasting::end(has_failed);
         if let Err(error) = &ended {
@@ -138,10 +147,16 @@ impl Test {
     }
 
     /// Runs on a runtime of its own, so that the servers and tasks of the test end with it.
-    fn run(&self) -> Result<(), Failed> {
+    fn run(&self, turns: Arc<Semaphore>) -> Result<(), Failed> {
+        let runtime = tokio::runtime::Runtime::new()?;
+        let turn = runtime.block_on(turns.acquire_owned())?;
+        runtime.spawn(async move {
+            tokio::time::sleep(TURN).await;
+            drop(turn);
+        });
         let began = Instant::now();
         let timely = async { tokio::time::timeout(TEST_TIMEOUT, (self.start)()).await };
-        let ended = tokio::runtime::Runtime::new()?.block_on(timely);
+        let ended = runtime.block_on(timely);
         let line = format!("{:.1}\t{}\n", began.elapsed().as_secs_f64(), self.name());
         TIMES.lock().unwrap().push_str(&line);
         let verdict = ended.context("the test does not end").flatten();

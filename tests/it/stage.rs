@@ -156,7 +156,10 @@ pub(crate) async fn eventually<T>(
     within: Duration,
     check: impl AsyncFn() -> Result<T>,
 ) -> Result<T> {
+    let began = std::time::Instant::now();
     let probe = async || {
+        // Frequent checks during a long wait would take a core from the other tests.
+        tokio::time::sleep((began.elapsed() / 20).min(Duration::from_millis(500))).await;
         Ok(check().await.map_or_else(|error| Probe::NotYet(format!("{error:#}")), Probe::Done))
     };
     Ok(until(what, within, probe).await?)
