@@ -305,3 +305,28 @@ async fn an_older_cluster_is_named_as_the_cause() -> Result<()> {
     let rows = [("documents import a.txt", 1, older), ("documents import a.txt b.txt", 1, older)];
     desk.shell().says(&rows).await
 }
+
+#[tier::api]
+async fn scripts_can_use_quoted_code_and_the_columns_of_collections() {
+    on_shared_nodes(async |cluster| {
+        let page =
+            "# Printer\n\nTo install the printer, add this rule:\n\n```\nall:\n\tlpadmin -E\n```\n";
+        let desk = Desk::new(cluster, json!({}), &[("docs/printer.md", page)]).await?;
+        desk.shell().json("documents import -r docs --collection it").await?;
+        let rows = [
+            // `Shell` splits its line at spaces.
+            (
+                "-o table ask How\tdo\tI\tinstall\tthe\tprinter?",
+                0,
+                "all:\n\tlpadmin -E\n```\n[1]\n",
+            ),
+            (
+                "-o table collection list",
+                0,
+                "NAME  RETENTION DAYS  LEGAL HOLD  CHANGED  TRUSTED  DOCUMENTS",
+            ),
+        ];
+        desk.shell().says(&rows).await
+    })
+    .await;
+}
