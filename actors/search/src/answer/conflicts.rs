@@ -3,8 +3,9 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::question::{Question, Value, is_in, is_negated, names};
-use super::quotes::{Form, quotes};
+use super::quotes::{Form, Quote, quotes};
 use super::{Sentence, Source};
+use crate::outline::Cursor;
 use crate::words::{fold, words};
 
 /// The share of common words from which two sentences make the same statement, apart from a value or a negation.
@@ -34,14 +35,15 @@ struct Statement {
     is_negated: bool,
 }
 
-/// At most one sentence of each source that contradicts the chosen one. The first arguments are those of
-/// [`super::Candidates::new`].
+/// At most one sentence of each source in another document that contradicts the chosen one. The first arguments are
+/// those of [`super::Candidates::new`], and `documents` identifies the document of each source.
 #[must_use]
 pub fn contradictions(
     question: &str,
     subject: &str,
     weights: &[(String, f32)],
     sources: &[Source<'_>],
+    documents: &[impl PartialEq],
     chosen: &Sentence,
 ) -> Vec<Sentence> {
     let question = Question::new(question, subject, weights, &[]);
@@ -50,34 +52,28 @@ pub fn contradictions(
     let parts = quotes(source)
         .into_iter()
         .filter(|it| it.form != Form::Code && chosen.bytes.contains(&it.bytes.start));
-    let parts = parts.map(|quote| Statement::of(&question, source, &source.text[quote.bytes]));
+    let parts = parts.map(|quote| Statement::of(&question, source, &quote));
     let own = parts.max_by_key(|it| (it.asked.len(), !it.values.is_empty()));
     let Some(own) = own.filter(|it| !it.values.is_empty() || question.is_closed) else {
         return Vec::new();
     };
-    let beside: HashSet<_> = quotes(source).into_iter().map(|it| &source.text[it.bytes]).collect();
-    let mut found = Vec::new();
-    for (number, source) in sources.iter().enumerate().filter(|&(at, _)| at != chosen.source) {
-        let rivals = quotes(source).into_iter().filter_map(|quote| {
-            let text = &source.text[quote.bytes.clone()];
-            // A sentence that both sources have is no disagreement between them.
-            let may_differ = matches!(quote.form, Form::Sentence | Form::Row)
-                && !text.ends_with('?')
-                && !beside.contains(text)
-                && (own.asked.is_empty()
-                    || !question.found_in(&question.roots(text)).is_disjoint(&own.asked));
-            let other = may_differ.then(|| Statement::of(&question, source, text))?;
-            let distance = other.others.symmetric_difference(&own.others).count();
-            other.contradicts(&own, &question).then_some((distance, quote))
-        });
-        let rival = rivals.min_by_key(|(distance, _)| *distance).map(|(_, quote)| quote);
-        found.extend(rival.map(|it| Sentence {
-            source: number,
-            bytes: it.bytes,
-            support: chosen.support,
-        }));
+    let mut rivals = Vec::new();
+    let mut shared = HashSet::new();
+    for (number, source) in sources.iter().enumerate() {
+        for (distance, Quote { bytes, .. }) in own.rivals_in(source, &question) {
+            if documents[number] == documents[chosen.source] {
+                shared.insert(&source.text[bytes]);
+            } else {
+                rivals
+                    .push((distance, Sentence { source: number, bytes, support: chosen.support }));
+            }
+        }
     }
-    found
+    // A sentence that both documents have is no disagreement between them.
+    rivals.retain(|(_, it)| !shared.contains(&sources[it.source].text[it.bytes.clone()]));
+    rivals.sort_by_key(|(distance, it)| (it.source, *distance));
+    rivals.dedup_by_key(|(_, it)| it.source);
+    rivals.into_iter().map(|(_, sentence)| sentence).collect()
 }
 
 /// Whether two steps have the same words, with other values.
@@ -88,7 +84,8 @@ pub fn differs_only_in_values(one: &str, other: &str) -> bool {
 }
 
 impl Statement {
-    fn of(question: &Question, source: &Source<'_>, text: &str) -> Self {
+    fn of(question: &Question, source: &Source<'_>, quote: &Quote) -> Self {
+        let text = &source.text[quote.bytes.clone()];
         let text = &text[structure::Label::of(text).map_or(0, |label| label.bytes)..];
         let mut roots = question.roots(text);
         let mut asked = question.found_in(&roots);
@@ -96,7 +93,7 @@ impl Statement {
         let mut units = Vec::new();
         let mut counted = BTreeSet::new();
         let mut others = BTreeSet::from_iter(roots.iter().cloned());
-        let tokens = Vec::from_iter(text.split_whitespace());
+        let tokens = Vec::from_iter(text.split_whitespace().flat_map(parts_of_rate));
         for (at, token) in tokens.iter().enumerate() {
             let Some(value) = value_of(token) else { continue };
             let own = question.roots(token);
@@ -123,7 +120,10 @@ impl Statement {
             units.clear();
             others.retain(|word| !values.contains(word));
         }
-        roots.extend(source.labels().flat_map(|label| question.roots(label)));
+        // A passage may have several sections. A line that labels others is not its own label.
+        let mut cursor = Cursor::within(source.text, source.outline.clone());
+        let above = cursor.at(quote.bytes.start).labels().filter(|label| !label.contains(text));
+        roots.extend(above.chain([source.title]).flat_map(|label| question.roots(label)));
         let asked_with_labels = question.found_in(&roots);
         Self {
             asked,
@@ -134,6 +134,21 @@ impl Statement {
             others,
             is_negated: is_negated(text),
         }
+    }
+
+    /// The quotes that contradict this statement, each with the number of other words in which it differs.
+    fn rivals_in(&self, source: &Source<'_>, question: &Question) -> Vec<(usize, Quote)> {
+        let rivals = quotes(source).into_iter().filter_map(|quote| {
+            let text = &source.text[quote.bytes.clone()];
+            let may_differ = matches!(quote.form, Form::Sentence | Form::Row)
+                && !text.ends_with('?')
+                && (self.asked.is_empty()
+                    || !question.found_in(&question.roots(text)).is_disjoint(&self.asked));
+            let other = may_differ.then(|| Self::of(question, source, &quote))?;
+            let distance = other.others.symmetric_difference(&self.others).count();
+            other.contradicts(self, question).then_some((distance, quote))
+        });
+        rivals.collect()
     }
 
     fn contradicts(&self, chosen: &Self, question: &Question) -> bool {
@@ -165,6 +180,12 @@ impl Statement {
 /// Whether each has an item that the other lacks. A sentence that only says more does not contradict.
 fn differ<T: PartialEq>(one: &[T], other: &[T]) -> bool {
     one.iter().any(|it| !other.contains(it)) && other.iter().any(|it| !one.contains(it))
+}
+
+/// Divides `$200/month` into its amount and its unit, and leaves any other token whole.
+fn parts_of_rate(token: &str) -> impl Iterator<Item = &str> {
+    let is_rate = token.split_once('/').is_some_and(|(_, unit)| unit_of(unit).is_some());
+    token.split(move |sign| is_rate && sign == '/')
 }
 
 fn unit_of(token: &str) -> Option<&'static str> {

@@ -13,7 +13,7 @@ fn disagree(question: &str, texts: [&str; 2]) -> bool {
     });
     let weights = Vec::from_iter(terms(question).into_iter().map(|stem| (stem, 1.0)));
     let chosen = Sentence { source: 0, bytes: 0..sources[0].text.len(), support: 0.9 };
-    !contradictions(question, question, &weights, &sources, &chosen).is_empty()
+    !contradictions(question, question, &weights, &sources, &[0, 1], &chosen).is_empty()
 }
 
 #[test]
@@ -119,4 +119,36 @@ fn numbers_are_compared_by_their_values_in_any_notation() {
         [true; 4]
     );
     assert_eq!([["40,00", "40"], ["1.200,50", "1,200.5"], ["1,5", "1.50"]].map(differ), [false; 3]);
+}
+
+#[test]
+fn a_sentence_is_compared_under_its_own_heading() {
+    let share = |kind, percent| {
+        format!("Read on.\n\n## {kind}\n\nThe firm pays {percent}% of the premium.")
+    };
+    // The first document has two passages.
+    let differs = |question: &str, other: String| {
+        let outline = &Outline::default();
+        let texts = [share("Medical", 75), share("Dental", 100), other];
+        let sources = texts.each_ref().map(|text| Source { title: "Benefits", outline, text });
+        let weights = Vec::from_iter(terms(question).into_iter().map(|stem| (stem, 1.0)));
+        let chosen = Sentence { source: 0, bytes: 0..texts[0].len(), support: 0.9 };
+        !contradictions(question, question, &weights, &sources, &[0, 0, 1], &chosen).is_empty()
+    };
+    let medical = "How much of the medical premium does the firm pay?";
+    assert!(!differs(medical, share("Life", 90)));
+    assert!(differs(medical, share("Medical", 100)));
+    assert!(!differs("How much of the premium does the firm pay?", share("Dental", 100)));
+}
+
+#[test]
+fn a_rate_has_an_amount_and_a_unit() {
+    let differs = |other| {
+        disagree("What is the desk stipend?", ["A: The desk stipend is $200/month.", other])
+    };
+    assert!(differs(
+        "B: Each office now offers its staff a $350/month stipend towards a shared desk."
+    ));
+    assert!(differs("B: The desk stipend is $200/year."));
+    assert!(!differs("B: The desk stipend is $200 per month."));
 }

@@ -21,7 +21,9 @@ impl Draft {
     /// A chosen sentence and those of other documents that contradict it, newest first, if there are any.
     pub(super) fn rivals(&self, best: &Sentence) -> Option<Vec<Sentence>> {
         let hits = &self.found.hits;
-        if hits.iter().all(|hit| hit.document_id == hits[0].document_id) {
+        // Copies of a text count as one document.
+        let texts = Vec::from_iter(hits.iter().map(|hit| &hit.found.of.text));
+        if texts.iter().all(|text| *text == texts[0]) {
             return None;
         }
         let mut all = contradictions(
@@ -29,9 +31,14 @@ impl Draft {
             &self.subject,
             &self.found.weights,
             &self.sources(),
+            &texts,
             best,
         );
-        all.extend(self.other_editions(best));
+        all.extend(
+            self.other_editions(best)
+                .into_iter()
+                .filter(|it| texts[it.source] != texts[best.source]),
+        );
         all.insert(0, best.clone());
         let mut seen = HashSet::new();
         all.retain(|sentence| seen.insert(&hits[sentence.source].document_id));
