@@ -105,6 +105,10 @@ impl Visible<'_> {
 
     /// The most common of the words with the fewest errors. People seldom mistype the first letter.
     fn nearest(&self, typed: &str, is_late: IsLate<'_>) -> Result<Option<Keyword>, Error> {
+        let with_umlauts = typed.replace("ae", "ä").replace("oe", "ö").replace("ue", "ü");
+        if with_umlauts != typed && self.texts_with(with_umlauts.clone())? > 0 {
+            return Ok(Keyword::of(&with_umlauts));
+        }
         let letters = Vec::from_iter(typed.chars());
         let errors_max = if letters.len() >= TWO_ERRORS_CHARS_MIN { 2 } else { 1 };
         for errors in 1..=errors_max {

@@ -83,10 +83,11 @@ fn a_passage_has_the_stems_of_its_own_language() {
 
 #[test]
 fn only_an_unknown_word_without_digits_is_corrected() {
-    let texts = ["The liability of the lease ends in 20000 days.", "Leave form XYZ223."];
+    let texts = ["The liability of the lease ends in 20000 days.", "Leave form XYZ223.", "Müller"];
     let cases = [
         ("liabilty", "liability"),
         ("liabilitz", "liability"),
+        ("Mueller", "Müller"),
         ("lease", "lease"),
         ("20001", ""),
         ("XYZ123", ""),
