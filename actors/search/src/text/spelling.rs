@@ -75,7 +75,7 @@ impl Visible<'_> {
         let own = stem(&folded).unwrap_or_else(|| bare.clone());
         let mut stems = BTreeSet::from([own.clone()]);
         // "installat" is longer than the stem of "installation".
-        for whole in self.words(&Pattern::Prefix(folded))?.into_iter().take_while(|_| !is_late()) {
+        for whole in self.completions(&folded, is_late)?.into_iter().take_while(|_| !is_late()) {
             let shorter = stem(&whole).filter(|it| !it.starts_with(&bare) && !stems.contains(it));
             if shorter.is_some() && self.texts_with(whole)? > 0 {
                 stems.extend(shorter);
@@ -83,6 +83,27 @@ impl Visible<'_> {
         }
         let forms = stems.into_iter().map(Pattern::Word).chain([Pattern::Prefix(bare)]).collect();
         Ok(Keyword { word: word.to_owned(), stem: own, forms })
+    }
+
+    /// The words that begin with a prefix. An unknown one may lack accents, which the dictionary of words keeps, so all
+    /// words with a form of its first letter are then compared.
+    fn completions(&self, prefix: &str, is_late: IsLate<'_>) -> Result<BTreeSet<String>, Error> {
+        let mut found = self.words(&Pattern::Prefix(prefix.to_owned()))?;
+        if prefix.chars().count() < ONE_ERROR_CHARS_MIN || prefix.contains(char::is_numeric) {
+            return Ok(found);
+        }
+        for word in &found {
+            if is_late() || self.texts_with(word.clone())? > 0 {
+                return Ok(found);
+            }
+        }
+        let bare = unaccented(prefix);
+        let letters = ('a'..='ώ').map(String::from).filter(|it| bare.starts_with(&*unaccented(it)));
+        for letter in letters.take_while(|_| !is_late()) {
+            let all = self.words(&Pattern::Prefix(letter))?;
+            found.extend(all.into_iter().filter(|word| unaccented(word).starts_with(&*bare)));
+        }
+        Ok(found)
     }
 
     /// The words that may have a typing error. A digit makes another number or code, not an error.

@@ -103,11 +103,14 @@ fn each_beginning_of_the_last_word_finds_it() {
     cases.extend([
         ("Mul", "Müller"),
         ("inst Mül", "Müller"),
+        ("resiliat", "résiliation"),
+        ("elevat", "élévation"),
+        ("ґру", "ґрунт"),
         ("notificat", ""),
         ("\u{363}\u{363}", ""),
     ]);
     check(
-        &["The installation by Müller is a notif."],
+        &["The installation by Müller is a notif.", "The résiliation of the élévation", "ґрунт"],
         Tolerance { completes_last_word: true, ..EXACT },
         &cases,
     );
