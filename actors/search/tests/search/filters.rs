@@ -53,6 +53,10 @@ fn numbers_compare_exactly_and_are_no_texts() {
             [{"n": {"$gt": 0, "$lt": 9}}, [0]], [{"n": {"$gt": 9, "$lt": 0}}, []]
         ]),
     );
+    check(
+        json!([{"n": i64::MIN}, {"n": i64::MIN + 1}, {"n": "1"}]),
+        json!([[{"n": {"$gt": i64::MIN, "$lt": i64::MIN + 2}}, [1]], [{"n": {"$ne": "1"}}, [0, 1]]]),
+    );
 }
 
 #[test]
