@@ -115,6 +115,13 @@ fn sentence_bytes(text: &str) -> usize {
         let after = text[at + stop.len()..].trim_start_matches(CLOSERS);
         let end = text.len() - after.len();
         let is_apart = !stop.is_ascii() || after.starts_with(char::is_whitespace);
+        // In "the ? operator", the sign is a word.
+        if stop != "."
+            && text[..at].ends_with(' ')
+            && after.trim_start().starts_with(char::is_lowercase)
+        {
+            continue;
+        }
         if is_apart && (stop != "." || is_full_stop(&text[..at])) && !is_in_markup(text, end) {
             return end;
         }

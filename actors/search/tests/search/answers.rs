@@ -142,3 +142,9 @@ fn a_sentence_about_the_opposite_is_no_answer() {
     assert_eq!([ask("paid", "unpaid"), ask("unpaid", "paid")], ["", ""]);
     assert_eq!(ask("unpaid", "unpaid"), rule("unpaid"));
 }
+
+#[test]
+fn a_sign_that_stands_for_itself_ends_no_sentence() {
+    let text = "The ? operator returns an error to the caller of the function.";
+    assert_eq!(cited("", text, "What does the operator return to the caller?"), text);
+}
