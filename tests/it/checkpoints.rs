@@ -110,7 +110,8 @@ async fn is_known(
         let began = Instant::now();
         let again = loop {
             let again = make_once(cluster, node, account).await?;
-            if again.status != 503 || began.elapsed() > WITHIN {
+            // A node that has passed the request to the killed owner answers 504.
+            if !matches!(again.status, 503 | 504) || began.elapsed() > WITHIN {
                 break again;
             }
         };
