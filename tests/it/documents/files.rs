@@ -1,6 +1,7 @@
 //! Documents that come from files: their pages through all changes, their originals, folders, and OCR.
 
 use std::io::{Cursor, Write as _};
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -20,6 +21,12 @@ use crate::stage::{
 use crate::uploads::samples::docx;
 
 const OCR_WITHIN: Duration = Duration::from_secs(180);
+/// Runs Tesseract, but the pages after the first step wait while a file exists. Each page adds a byte to another file.
+const HELD_OCR: &str = r#"#!/bin/sh
+[ "$1" = --list-langs ] || echo >>"$0.pages"
+while [ "$1" != --list-langs ] && [ -e "$0.hold" ] && [ "$(wc -c <"$0.pages")" -gt 12 ]; do sleep 0.5; done
+PATH="$(cat "$0.path")" exec tesseract "$@"
+"#;
 const FONTS: &str = "/Font<</F<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>/B<</Type/Font/Subtype/Type1/BaseFont/Helvetica-Bold>>>>";
 
 /// Small pages with a line each. One that begins with `#` has a heading, and one with `~` is like a scan: its letters
@@ -403,11 +410,24 @@ async fn a_scan_outlives_its_workers_and_its_owner_and_each_page_is_billed_once(
         return;
     }
     let count = std::env::var("SKEP_SCAN_PAGES").map_or(36, |count| count.parse().unwrap());
-    on_three_nodes(Options::default().set("inference.slots=1"), async |cluster| {
+    let programs = tempfile::tempdir().unwrap();
+    let path = |name: &str| programs.path().join(name);
+    std::fs::write(path("ocr"), HELD_OCR).unwrap();
+    std::fs::set_permissions(path("ocr"), PermissionsExt::from_mode(0o700)).unwrap();
+    std::fs::write(path("ocr.path"), std::env::var("PATH").unwrap()).unwrap();
+    std::fs::write(path("ocr.hold"), "").unwrap();
+    let program = format!("ocr.program={}", path("ocr").display());
+    on_three_nodes(Options::default().set("inference.slots=1").set(&program), async |cluster| {
         let lines = Vec::from_iter(
             (101..101 + count).map(|number| format!("~The parcel has the number {number} today.")),
         );
-        let (desk, id) = imported(cluster, "long.pdf", &pdf(&lines)).await?;
+        // An unoptimised build takes seconds to draw a whole page.
+        let strips = String::from_utf8(pdf(&lines))?
+            .replace("MediaBox[0 0 300 120]", "MediaBox[0 35 220 60]");
+        let (desk, id) = imported(cluster, "long.pdf", strips.as_bytes()).await?;
+        let begun = || std::fs::metadata(path("ocr.pages")).map_or(0, |file| file.len());
+        let is_held = async || same("held", begun() > 12, true);
+        eventually("the second step", OCR_WITHIN, is_held).await?;
         let client = Client::new(
             (0..3).map(|node| cluster.url(node)).collect(),
             client::Credential::key(&desk.key),
@@ -421,6 +441,7 @@ async fn a_scan_outlives_its_workers_and_its_owner_and_each_page_is_billed_once(
             cluster.kill((owner + from_owner) % 3).await?;
             cluster.restart((owner + from_owner) % 3).await?;
         }
+        std::fs::remove_file(path("ocr.hold"))?;
         let read = when_read(&client, &id).await?;
         same("text", (read.version, read.text), (2, Some(lines.join("\n\n").replace('~', ""))))?;
         same(
