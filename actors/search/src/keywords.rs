@@ -51,14 +51,15 @@ pub fn marks(passage: &str, terms: &[String]) -> Vec<Range<usize>> {
     if terms.is_empty() {
         return Vec::new();
     }
-    let is_asked = |language: &Language| terms.iter().any(|it| it.starts_with(&language.mark()));
     let mut languages = Vec::new();
     if terms.iter().any(|term| term.starts_with(MARK)) {
         // A passage that does not tell its language was indexed in that of its neighbour.
         let own = Language::of(passage);
-        languages.extend(
-            Language::others().filter(|&it| own.is_none_or(|own| own == it)).filter(is_asked),
-        );
+        for language in Language::others().filter(|&it| own.is_none_or(|own| own == it)) {
+            let mark = language.mark();
+            let stems = Vec::from_iter(terms.iter().filter_map(|term| term.strip_prefix(&mark)));
+            languages.push((language, stems));
+        }
     }
     let prefixes = Vec::from_iter(terms.iter().filter_map(|term| term.strip_suffix(ANY_ENDING)));
     let is_marked = |word: &str| {
@@ -72,7 +73,10 @@ pub fn marks(passage: &str, terms: &[String]) -> Vec<Range<usize>> {
                 return true;
             }
         }
-        languages.iter().filter_map(|language| language.term(word)).any(|it| terms.contains(&it))
+        languages.iter().any(|(language, stems)| {
+            stems.iter().any(|stem| language.may_give(word, stem))
+                && language.term(word).is_some_and(|term| terms.contains(&term))
+        })
     };
     words(passage).filter(|word| is_marked(&passage[word.clone()])).collect()
 }

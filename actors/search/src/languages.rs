@@ -102,6 +102,14 @@ impl Language {
         format!("{MARK}{:x}", self.0)
     }
 
+    /// Whether a word may have this stem, by their first letters. The Dutch stemmer alone drops a prefix, "ge".
+    pub(crate) fn may_give(self, word: &str, stem: &str) -> bool {
+        let first = word.as_bytes()[0].to_ascii_lowercase();
+        stem.bytes().next().is_none_or(|own| own == first)
+            || !first.is_ascii()
+            || first == b'g' && matches!(ALL[self.0].0, Algorithm::Dutch)
+    }
+
     /// The term of a word as it is written, unless it has other letters than Latin ones.
     pub(crate) fn term(self, word: &str) -> Option<String> {
         const BYTES_MAX: usize = 100;
@@ -117,5 +125,23 @@ impl Language {
             fold(word)
         };
         Some(self.mark() + &unaccented(&fold(&Stemmer::new(algorithm).stem(&lower))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_letter_never_rules_out_the_stem_of_a_word() {
+        let odd = "gewerkt Gemeenten Äpfel aepfel Irmaklar İşçiler œuvres yeux ijzer leri Ueber";
+        let all = ALL.iter().flat_map(|(_, words, _)| words.split(' ')).chain(odd.split(' '));
+        for word in all {
+            for language in Language::others() {
+                let term = language.term(word).unwrap();
+                assert!(language.may_give(word, &term[language.mark().len()..]), "{word}: {term}");
+            }
+        }
+        assert!(!Language(1).may_give("Häuser", "maus"));
     }
 }
