@@ -2,16 +2,20 @@
 //! `text::FORMAT`.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use frostem::{Algorithm, Stemmer};
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
 /// Only so much of a word is compared, because tantivy drops terms of 64 KiB.
 const WORD_BYTES_MAX: usize = 4_096;
+/// Bounds of the stems that a thread remembers, which take about 200 kB.
+const REMEMBERED_MAX: usize = 1_792;
+const REMEMBERED_BYTES_MAX: usize = 24;
 
 /// English words that say nothing about the subject of a text.
 static STOP_WORDS: LazyLock<FxHashSet<&str>> = LazyLock::new(|| {
@@ -101,9 +105,26 @@ pub fn stems(text: &str) -> impl Iterator<Item = String> {
 /// The stem of a folded word, without accents; `None` for a stop word. Its script chooses the language, and Latin
 /// letters count as English.
 pub(crate) fn stem(word: &str) -> Option<String> {
+    thread_local! {
+        static REMEMBERED: RefCell<FxHashMap<String, String>> = RefCell::default();
+    }
     if STOP_WORDS.contains(word) {
         return None;
     }
+    if word.len() > REMEMBERED_BYTES_MAX {
+        return Some(computed_stem(word));
+    }
+    REMEMBERED.with_borrow_mut(|stems| {
+        stems.get(word).cloned().or_else(|| {
+            if stems.len() == REMEMBERED_MAX {
+                stems.clear();
+            }
+            Some(stems.entry(word.to_owned()).or_insert_with(|| computed_stem(word)).clone())
+        })
+    })
+}
+
+fn computed_stem(word: &str) -> String {
     let language = match word.chars().next().map_or(0, u32::from) {
         0x370..=0x3FF | 0x1F00..=0x1FFF => Algorithm::Greek,
         0x400..=0x52F => Algorithm::Russian,
@@ -114,7 +135,7 @@ pub(crate) fn stem(word: &str) -> Option<String> {
     let bare = unaccented(word);
     let stem = Stemmer::new(language).stem(&bare).into_owned();
     // The Greek stemmer takes some short words for an ending.
-    Some(if stem.is_empty() { bare.into_owned() } else { stem })
+    if stem.is_empty() { bare.into_owned() } else { stem }
 }
 
 /// A folded word of Latin or Greek letters without its accents. In other scripts a mark makes another letter.
