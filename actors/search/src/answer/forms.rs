@@ -1,7 +1,8 @@
 //! English words that mean the same in a question and in its answer: irregular verbs and plurals, and synonyms.
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
+
+use rustc_hash::FxHashMap;
 
 use crate::words::stems;
 
@@ -25,7 +26,7 @@ pub(super) fn meanings(text: &str) -> impl Iterator<Item = String> {
 }
 
 pub(super) fn meaning(stem: &str) -> &str {
-    static FIRST: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
+    static FIRST: LazyLock<FxHashMap<String, String>> = LazyLock::new(|| {
         let groups = GROUPS.split(',').map(|group| Vec::from_iter(stems(group)));
         groups
             .flat_map(|all| all.clone().into_iter().map(move |stem| (stem, all[0].clone())))

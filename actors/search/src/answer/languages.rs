@@ -3,6 +3,10 @@
 //! The index drops English stop words only. In a language without a list, common words still weigh little, because
 //! many passages have them.
 
+use std::sync::LazyLock;
+
+use rustc_hash::FxHashSet;
+
 use super::forms::meanings;
 use super::question::is_in;
 use crate::words::{fold, stems, words};
@@ -85,12 +89,14 @@ const OTHERS: [Language; 8] = [
 
 impl Language {
     pub(super) fn of(text: &str) -> Self {
+        static FUNCTION_WORDS: LazyLock<[FxHashSet<&str>; OTHERS.len()]> =
+            LazyLock::new(|| OTHERS.map(|it| it.function_words.split(' ').collect()));
         let all: Vec<_> = words(text).map(|word| fold(&text[word])).collect();
         let mut most = all.iter().filter(|word| stems(word).next().is_none()).count();
         let may_be_english = most > 0 || all.iter().all(|word| word.is_ascii());
         let mut best = if may_be_english { ENGLISH } else { UNKNOWN };
-        for language in OTHERS {
-            let count = all.iter().filter(|word| language.is_function_word(word)).count();
+        for (language, function_words) in OTHERS.into_iter().zip(&*FUNCTION_WORDS) {
+            let count = all.iter().filter(|word| function_words.contains(&word[..])).count();
             if count > most {
                 best = language;
                 most = count;

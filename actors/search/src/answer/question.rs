@@ -281,5 +281,6 @@ fn names_in_sources(question: &str, sources: &[Source<'_>]) -> BTreeSet<String> 
 }
 
 pub(super) fn is_in(list: &str, word: &str) -> bool {
-    list.split_whitespace().any(|known| known == word)
+    // The search for a substring is vectorised, and rules out most words.
+    list.contains(word) && list.split_ascii_whitespace().any(|known| known == word)
 }
