@@ -11,7 +11,7 @@ use tantivy::columnar::Column;
 use tantivy::directory::{Directory as _, META_LOCK};
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::postings::{Postings as _, TermInfo};
-use tantivy::query::{EnableScoring, PhraseQuery, Query as _};
+use tantivy::query::{EnableScoring, PhraseQuery, Query as _, TermSetQuery};
 use tantivy::schema::{
     FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
 };
@@ -35,6 +35,8 @@ pub(super) use passages::Stored;
 pub use rewrite::{OldFiles, Outdated};
 
 const WRITER_BYTES: usize = 32 << 20;
+/// More texts are deleted by one query. The writer keeps a kilobyte for each deletion, but a set is slower to build.
+const SINGLE_DELETIONS_MAX: usize = 64;
 /// Fields, in the order of [`schema`]. `SET` has the prefix of a unit's terms, `TEXT` the name of its text.
 const TERMS: Field = Field::from_field_id(0);
 const SET: Field = Field::from_field_id(1);
@@ -267,9 +269,16 @@ fn text_name(tenant: &str, key: Key) -> String {
 }
 
 fn write(writer: &IndexWriter, tenant: &str, changes: &Changes) -> Result<(), Error> {
+    let outdated = changes.keys().map(|&key| Term::from_field_text(TEXT, &text_name(tenant, key)));
+    if changes.len() > SINGLE_DELETIONS_MAX {
+        writer.delete_query(Box::new(TermSetQuery::new(outdated)))?;
+    } else {
+        for term in outdated {
+            writer.delete_term(term);
+        }
+    }
     for (&key, text) in changes {
         let name = text_name(tenant, key);
-        writer.delete_term(Term::from_field_text(TEXT, &name));
         for unit in text.iter().flat_map(|text| text.0.iter()) {
             let set = prefix(tenant, unit.level);
             let mut row =
