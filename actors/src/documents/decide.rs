@@ -315,10 +315,12 @@ impl Decider<'_> {
             if let Some(document) = &found {
                 document.access.check(self.user, Action::Edit).map_err(Failure::Denied)?;
             }
-            creations.push(Box::pin(self.create(found, new)));
+            creations.push((found, new));
         }
-        let all: Vec<Written> =
-            stream::iter(creations).buffered(STORED_AT_ONCE).try_collect().await?;
+        // Each future is large, so the stream makes it only when it can run.
+        let creations =
+            stream::iter(creations).map(|(found, new)| Box::pin(self.create(found, new)));
+        let all: Vec<Written> = creations.buffered(STORED_AT_ONCE).try_collect().await?;
         for Written { document, status, writes } in all {
             let effect = BatchResult { id: document.id.clone(), version: document.version, status };
             decision.changed.effects.push(effect);
