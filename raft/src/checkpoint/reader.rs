@@ -1,10 +1,11 @@
 //! Reads one checkpoint: for the paged tables of the running state machine, for snapshots and for backups.
 
+use std::collections::HashSet;
 use std::io;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use protocol::codec::CodecError;
 use redb::{Database, ReadableDatabase as _};
@@ -17,11 +18,16 @@ use crate::background;
 use crate::state_machine::base::{Base, StoredRows, Totals};
 use crate::state_machine::{Direction, StateMachine};
 
+/// Enough for the new records and timers of the largest batch.
+const ABSENT_MAX: usize = 7_168;
+
 /// The state on disk after one entry. It does not change while the reader exists.
 pub(crate) struct Reader {
     head: CheckpointHeader,
     totals: Totals,
     rows: RowReader,
+    /// Names without a row. A write looks for each new record about five times, and each search decrypts pages.
+    absent: Mutex<HashSet<Vec<u8>>>,
     path: PathBuf,
     _open: Open,
 }
@@ -62,7 +68,8 @@ impl Reader {
         let head = file::read_head(&transaction)?.ok_or(Failure::Missing("header"))?;
         let totals = file::read_totals(&transaction, &head)?.ok_or(Failure::Missing("totals"))?;
         let rows = RowReader::open(&transaction)?;
-        Ok(Self { head, totals, rows, path: path.to_owned(), _open: Open(Some(database)) })
+        let absent = Mutex::default();
+        Ok(Self { head, totals, rows, absent, path: path.to_owned(), _open: Open(Some(database)) })
     }
 
     pub(crate) fn head(&self) -> &CheckpointHeader {
@@ -101,7 +108,20 @@ impl Reader {
 
 impl Base for Reader {
     fn get(&self, table: u8, key: &[u8]) -> Result<Option<Vec<u8>>, String> {
-        guarded(|| self.rows.get(table, key))
+        let name = name(table, key);
+        let absent = || self.absent.lock().unwrap_or_else(PoisonError::into_inner);
+        if absent().contains(&name) {
+            return Ok(None);
+        }
+        let found = guarded(|| self.rows.get(table, key))?;
+        if found.is_none() {
+            let mut absent = absent();
+            if absent.len() == ABSENT_MAX {
+                absent.clear();
+            }
+            absent.insert(name);
+        }
+        Ok(found)
     }
 
     fn range(
