@@ -131,6 +131,7 @@ fn compare(shard: &Shard, tenant: TenantId) -> Books {
 }
 
 #[test]
+#[ignore = "takes a minute, so `.ci/run` has a tier for it"]
 fn a_year_of_a_thousand_tenants_equals_a_second_calculation() {
     let plans = plans();
     let mut dice = Dice(2027);
