@@ -19,6 +19,8 @@ const ABBREVIATIONS: &str = "al approx c ca cf Figs Gen incl Jr Mt no pp Rev Sr 
 /// After these German words, a short number with a full stop is an ordinal: "am 3. Mai".
 const BEFORE_ORDINALS: &str =
     "ab am bis das dem den der des die frühen im seit späten und vom zum zur";
+/// The beginnings of the lines of an HTML table in a Markdown file.
+const TABLE_TAGS: [&str; 7] = ["<tr>", "<tr ", "<td>", "<td ", "<th>", "<th ", "</tr>"];
 
 /// The kinds of quotes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,9 +64,20 @@ fn blocks(source: &Source<'_>) -> Vec<Quote> {
     let mut blocks: Vec<Quote> = Vec::new();
     let mut previous = "";
     let mut next = 0;
-    for whole in text.split_inclusive('\n') {
+    while let Some(whole) = text[next..].split_inclusive('\n').next() {
         let is_code = cursor.at(next).is_code();
         let line = whole.trim();
+        if !is_code && TABLE_TAGS.iter().any(|tag| line.starts_with(tag)) {
+            let start = next + whole.len() - whole.trim_start().len();
+            let row = html_row_bytes(&text[start..]).map(|bytes| start..start + bytes);
+            previous = "";
+            // Without the rest of its row, which another passage has, only the sentences of a cell can answer.
+            if row.is_some() || !line.contains(STOPS) {
+                next = row.as_ref().map_or(next + whole.len(), |row| row.end);
+                blocks.extend(row.map(|bytes| Quote { bytes, form: Form::Row }));
+                continue;
+            }
+        }
         let content = without_mark(line);
         let end = next + whole.trim_end().len();
         next += whole.len();
@@ -82,6 +95,15 @@ fn blocks(source: &Source<'_>) -> Vec<Quote> {
         previous = if form == Form::Sentence { line } else { "" };
     }
     blocks
+}
+
+/// The length of the row of an HTML table with which a text begins, if the text has all of it.
+fn html_row_bytes(text: &str) -> Option<usize> {
+    let cells = text.strip_prefix("<tr")?;
+    // The end tag of a row is optional.
+    let mut tags = cells.match_indices('<').map(|(at, _)| &cells[at..]);
+    let end = tags.find(|it| ["</tr>", "<tr", "</table"].iter().any(|tag| it.starts_with(tag)))?;
+    Some(text[..text.len() - end.trim_start_matches("</tr>").len()].trim_end().len())
 }
 
 fn form(line: &str) -> Form {

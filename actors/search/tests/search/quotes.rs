@@ -202,3 +202,15 @@ fn a_german_question_finds_its_sentence_in_other_forms() {
     check(GERMAN, "Wann ist die Kaution fällig?", "Die Kaution ist am 3. Mai fällig.");
     check(GERMAN, "Ist ein Hund in den Wohnungen verboten?", "Hunde sind in der Wohnung verboten.");
 }
+
+#[test]
+fn a_row_of_an_html_table_is_quoted_whole_or_not_at_all() {
+    let other = "<tr><td>Spring Fair</td><td>April 2</td></tr>";
+    let cut = "<tr>\n    <td>Harvest Supper</td>";
+    let open = format!("{cut}\n    <td>October 9</td>");
+    let question = "When is the Harvest Supper?";
+    for row in [format!("{open}\n  </tr>"), open] {
+        check(&format!("<table>\n  {other}{row}\n</table>"), question, &row);
+    }
+    check(&format!("<table>\n  {other}\n  {cut}"), question, "");
+}
