@@ -3,6 +3,7 @@
 use api::documents::{RedlineResult, StoredDocument, WriteStatus};
 use base::grant::Grant;
 use base::shares::{Busy, Permit};
+use futures::future::{Either, ok};
 use protocol::Digest;
 use protocol::documents::{
     Access, Action, Base, Document, ExternalId, FILES_KEPT, Happening, KeptFile, Lineage,
@@ -21,6 +22,9 @@ use crate::documents::LOCK_TIMEOUT;
 use crate::documents::edit::{self, Unfit};
 use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
+
+/// The hash of such a text takes less time than the switch to another thread.
+const INLINE_BYTES_MAX: usize = 4 << 10;
 
 /// A document after a change, and the writes that store it.
 pub(super) struct Written {
@@ -354,8 +358,13 @@ impl Decider<'_> {
         let characters = Unit::Char.count(&text) as u64;
         let content = bytes::Bytes::from(text);
         let hashed = content.clone();
-        // The hash is computed while the disks sync.
-        let sha256 = compute(hashed.len(), move || Digest::of(hashed).to_string());
+        let hash = move || Digest::of(hashed).to_string();
+        // A thread hashes a long text while the disks sync. A batch of short ones would start over a hundred threads.
+        let sha256 = if content.len() > INLINE_BYTES_MAX {
+            Either::Left(compute(content.len(), hash))
+        } else {
+            Either::Right(ok(hash()))
+        };
         let blob = self.blobs.put(self.grant()?, content).await?;
         Ok(Text { blob, characters, sha256: sha256.await? })
     }
