@@ -93,9 +93,11 @@ impl Statement {
         let mut units = Vec::new();
         let mut counted = BTreeSet::new();
         let mut others = BTreeSet::from_iter(roots.iter().cloned());
-        let tokens = Vec::from_iter(text.split_whitespace().flat_map(parts_of_rate));
+        // No space stands between a value and the tag of its cell.
+        let tokens = text.split(['<', '>']).flat_map(str::split_whitespace);
+        let tokens = Vec::from_iter(tokens.flat_map(parts_of_rate));
         for (at, token) in tokens.iter().enumerate() {
-            let Some(value) = value_of(token) else { continue };
+            let Some(value) = value_of(token).or_else(|| last_of(&tokens[at..])) else { continue };
             let own = question.roots(token);
             others.retain(|word| !own.contains(word));
             // "Is it 30 days?" proposes a value, where "Is room 30 free?" names its subject.
@@ -211,6 +213,13 @@ fn value_of(token: &str) -> Option<String> {
         .find(|&(_, name)| name == word)
         .map(|(number, _): (u8, _)| number.to_string());
     number.or_else(|| (is_in(OTHER_VALUES, &word) || bare == "May").then(|| word.into_owned()))
+}
+
+/// "Last" is a value only as an ordinal before a day: "the last Monday".
+fn last_of(tokens: &[&str]) -> Option<String> {
+    let [word, next, ..] = tokens else { return None };
+    let is_day = || next.trim_end_matches(['.', ',']).ends_with("day");
+    (word.eq_ignore_ascii_case("last") && is_day()).then(|| "last".to_owned())
 }
 
 /// A number without separators of thousands, with a decimal point, and without needless zeros after it.

@@ -152,3 +152,14 @@ fn a_rate_has_an_amount_and_a_unit() {
     assert!(differs("B: The desk stipend is $200/year."));
     assert!(!differs("B: The desk stipend is $200 per month."));
 }
+
+#[test]
+fn cells_of_html_tables_are_compared_by_their_values() {
+    let differ = |question, cells: [&str; 2]| {
+        let rows = cells.map(|it| format!("A: <tr><td>Harvest Supper</td><td>{it}</td></tr>"));
+        disagree(question, [&rows[0], &rows[1]])
+    };
+    let price = "How much is the Harvest Supper?";
+    assert!(differ(price, ["$7k", "$8k"]) && !differ(price, ["$7k", "<b>$7k</b>"]));
+    assert!(differ("When is the Harvest Supper?", ["Last Monday in May", "First Monday in May"]));
+}
