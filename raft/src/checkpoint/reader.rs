@@ -1,6 +1,6 @@
 //! Reads one checkpoint: for the paged tables of the running state machine, for snapshots and for backups.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,7 +27,7 @@ pub(crate) struct Reader {
     totals: Totals,
     rows: RowReader,
     /// Names without a row. A write looks for each new record about five times, and each search decrypts pages.
-    absent: Mutex<HashSet<Vec<u8>>>,
+    absent: Mutex<BTreeSet<Vec<u8>>>,
     path: PathBuf,
     _open: Open,
 }
