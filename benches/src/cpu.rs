@@ -1,5 +1,8 @@
-//! CPU time of processes from `/proc/<pid>/stat`: user and system time, including waited-for children.
+//! CPU time of processes from `/proc/<pid>/stat`: user and system time, including waited-for children. Also their
+//! context switches.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -82,9 +85,50 @@ pub(crate) async fn wait_quiet(used_ms: impl Fn() -> Result<f64>) -> Result<()> 
     Ok(())
 }
 
+/// Voluntary and forced context switches of each thread. `/proc` has no sum for a process, and forgets ended threads.
+#[derive(Debug)]
+pub(crate) struct Switches(BTreeMap<PathBuf, u64>);
+
+impl Switches {
+    pub(crate) fn read(pids: &[u32]) -> Result<Switches> {
+        let mut threads = BTreeMap::new();
+        for pid in pids {
+            for thread in std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten() {
+                let path = thread.path().join("status");
+                // The thread may have ended meanwhile.
+                let status = std::fs::read_to_string(&path).unwrap_or_default();
+                threads.insert(path, switches(&status));
+            }
+        }
+        Ok(Switches(threads))
+    }
+
+    /// The increase in the threads that still run.
+    pub(crate) fn since(&self, before: &Switches) -> u64 {
+        let mut sum = 0;
+        for (thread, count) in &self.0 {
+            sum += count.saturating_sub(before.0.get(thread).copied().unwrap_or(0));
+        }
+        sum
+    }
+}
+
+fn switches(status: &str) -> u64 {
+    let count = |row: &str| row.split_once("_ctxt_switches:")?.1.trim().parse::<u64>().ok();
+    status.lines().filter_map(count).sum()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::ticks;
+    use super::{Switches, switches, ticks};
+
+    #[test]
+    fn both_kinds_of_switches_count_and_an_ended_thread_subtracts_nothing() {
+        let status = "Pid:\t9\nvoluntary_ctxt_switches:\t5\nnonvoluntary_ctxt_switches:\t2\n";
+        let before = Switches([("ended".into(), 100), ("old".into(), 3)].into());
+        let after = Switches([("old".into(), switches(status)), ("new".into(), 1)].into());
+        assert_eq!(after.since(&before), 5);
+    }
 
     #[test]
     fn the_four_times_are_found_behind_any_name() {

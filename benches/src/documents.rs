@@ -1,6 +1,7 @@
 //! Documents of 1 kB on one node, beside Postgres and Meilisearch: loading until they are searchable, searches by
 //! two words, and edits. One client sends the same texts and queries to each server in turn.
 
+mod disk;
 pub(crate) mod large;
 mod meilisearch;
 mod node;
@@ -20,7 +21,9 @@ use crate::cpu;
 use crate::programs;
 use crate::sample::{HEAD, Medians, Sample, Seen};
 use crate::table::{Table, line, preamble};
-use crate::texts::{Zipf, stamp};
+use crate::texts::corpus::Corpus;
+use crate::texts::stamp;
+use disk::Usage;
 use meilisearch::Meilisearch;
 use node::Node;
 use postgres::Postgres;
@@ -33,6 +36,9 @@ const ROUND_MAX: Duration = Duration::from_secs(2);
 /// Options of this benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
+    /// A text file, or a folder of them, with English prose; by default invented words
+    #[arg(long, value_name = "PATH")]
+    english: Option<PathBuf>,
     /// Numbers of documents at which searches are measured, in rising order
     #[arg(long, value_delimiter = ',', default_value = "2000,20000")]
     documents: Vec<usize>,
@@ -48,6 +54,9 @@ pub(crate) struct Plan {
     /// Rounds of searches and of edits, servers in turn; medians are reported
     #[arg(long, default_value_t = 3)]
     rounds: usize,
+    /// Seconds between a load and the measurement of the disk, in which checkpoints can follow
+    #[arg(long, default_value_t = 0)]
+    rest_secs: u64,
     /// Measure only skep
     #[arg(long)]
     alone: bool,
@@ -62,7 +71,7 @@ pub(crate) struct Plan {
 /// The servers, skep first, and the results so far.
 struct Contest<'a> {
     plan: &'a Plan,
-    zipf: Zipf,
+    corpus: Corpus,
     servers: Vec<Server>,
     loaded: usize,
     table: Table,
@@ -75,15 +84,20 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble("documents: 1 kB each, one node, one client");
     let mut contest = Contest {
         plan,
-        zipf: Zipf::new(),
+        corpus: Corpus::open(plan.english.as_deref())?,
         servers: start(plan).await?,
         loaded: 0,
         table: Table::new(&[&["work", "server"], HEAD.as_slice()].concat()),
         ratios: Vec::new(),
     };
     let mut search_costs = Vec::new();
+    let mut usages = Vec::new();
     for &documents in &plan.documents {
         contest.load(documents).await?;
+        tokio::time::sleep(Duration::from_secs(plan.rest_secs)).await;
+        if let Some(Server::Skep(node)) = contest.servers.first() {
+            usages.push(Usage::read(&node.skep.data(0), documents).await?);
+        }
         search_costs.push(contest.search().await?.cpu_ms_per_op);
     }
     contest.edit().await?;
@@ -96,6 +110,9 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
         line(&format!(
             "skep's repeated search in {documents}: {growth:.2}x the CPU of that in {first}"
         ));
+    }
+    if let Some(last) = usages.last() {
+        last.print(&usages[0]);
     }
     for server in contest.servers {
         server.stop().await?;
@@ -124,10 +141,11 @@ async fn start(plan: &Plan) -> Result<Vec<Server>> {
 impl Contest<'_> {
     /// Loads more documents, until each server has `documents`.
     async fn load(&mut self, documents: usize) -> Result<()> {
-        let texts: Vec<String> = (self.loaded..documents).map(|n| self.zipf.text(n)).collect();
+        let texts: Vec<String> = (self.loaded..documents).map(|n| self.corpus.text(n)).collect();
+        let query = self.corpus.query_for(0, documents - 1);
         let mut rounds = Vec::new();
         for server in &mut self.servers {
-            let sample = load(server, self.loaded, &texts, self.plan.batch.get()).await;
+            let sample = load(server, self.loaded, &texts, self.plan.batch.get(), &query).await;
             rounds.push(vec![sample.context(server.name())?]);
         }
         self.report(&format!("load {} to {documents}", self.loaded), &rounds);
@@ -143,7 +161,7 @@ impl Contest<'_> {
         let mut repeated = new.clone();
         for round in 0..self.plan.rounds {
             let numbers = round * count..(round + 1) * count;
-            let queries: Vec<String> = numbers.map(|n| self.zipf.query(n, self.loaded)).collect();
+            let queries: Vec<String> = numbers.map(|n| self.corpus.query(n, self.loaded)).collect();
             for (at, server) in self.servers.iter_mut().enumerate() {
                 let first = search(server, &queries).await.context(server.name())?;
                 let sent = &queries[..first.ops as usize];
@@ -162,7 +180,7 @@ impl Contest<'_> {
         for round in 0..self.plan.rounds {
             for (server, rounds) in self.servers.iter_mut().zip(&mut rounds) {
                 let numbers = round * count..(round + 1) * count;
-                let sample = edit(server, &self.zipf, numbers, self.loaded).await;
+                let sample = edit(server, &self.corpus, numbers, self.loaded).await;
                 rounds.push(sample.context(server.name())?);
             }
         }
@@ -186,7 +204,13 @@ impl Contest<'_> {
 }
 
 /// The time ends when the texts are searchable, and the CPU time when the server is quiet again.
-async fn load(server: &mut Server, first: usize, texts: &[String], batch: usize) -> Result<Sample> {
+async fn load(
+    server: &mut Server,
+    first: usize,
+    texts: &[String],
+    batch: usize,
+    query: &str,
+) -> Result<Sample> {
     server.connect().await?;
     let before = server.cpu_ms()?;
     let begin = Instant::now();
@@ -197,9 +221,7 @@ async fn load(server: &mut Server, first: usize, texts: &[String], batch: usize)
         seen.success(since.elapsed());
     }
     server.finish_load().await?;
-    let last = texts.last().context("no texts")?;
-    let words: Vec<&str> = last.split(' ').take(2).collect();
-    find(server, &words.join(" ")).await?;
+    find(server, query).await?;
     let sample = seen.sample(begin.elapsed());
     let cpu_ms = cpu_when_quiet(server).await? - before;
     Ok(Sample { ops: texts.len() as u64, cpu_ms, ..sample })
@@ -225,7 +247,7 @@ async fn search(server: &mut Server, queries: &[String]) -> Result<Sample> {
 /// searchable when it has returned.
 async fn edit(
     server: &mut Server,
-    zipf: &Zipf,
+    corpus: &Corpus,
     numbers: Range<usize>,
     documents: usize,
 ) -> Result<Sample> {
@@ -238,7 +260,7 @@ async fn edit(
         // No other word has a q or a z, and the last letter keeps the stemmers from shortening it.
         word = format!("q{}z", stamp(number as u64));
         let document = number % documents;
-        let text = zipf.text(document);
+        let text = corpus.text(document);
         let since = Instant::now();
         server.prepend(document, &word, &text).await?;
         seen.success(since.elapsed());

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use formats::process::memory;
 use tokio::time::Instant;
 
 use crate::claims::Claims;
 use crate::cpu;
 use crate::sample::median;
-use crate::skep::Skep;
+use crate::skep::{Skep, binary};
 use crate::table::{Table, line, preamble};
 
 /// Limit for all nodes together, in milliseconds per second: 3 % of one core.
@@ -33,6 +34,7 @@ pub(crate) struct Plan {
 
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble("idle: three nodes that nobody asks anything of");
+    line(&format!("the binary: {} MB", binary()?.metadata()?.len() / 1_000_000));
     let mut skep = Skep::start().await?;
     tokio::time::sleep(SETTLES).await;
     let mut table = Table::new(&["look", "CPU-ms a second", "PSS MiB"]);
@@ -47,6 +49,11 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
         table.row([vec![look.to_string()], figures.to_vec()].concat());
     }
     table.print();
+    let mut resident = 0_u64;
+    for pid in skep.pids() {
+        resident += memory(pid, "VmRSS:")?;
+    }
+    line(&format!("resident, with shared pages in each node: {} MB", resident / 1_000_000));
     let starts = starts(&mut skep, plan.starts).await?;
     line(&format!(
         "seconds from each start of a node to its first answer that it is ready: {starts:.3?}"

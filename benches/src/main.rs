@@ -73,7 +73,7 @@ enum Command {
     Quick(quick::Plan),
     /// Replicated writes: skep's Raft, skep over HTTP, etcd; three processes each
     Proposals(proposals::Plan),
-    /// Submissions, small jobs and new documents on three nodes, compared with puts of etcd
+    /// Submissions, small jobs, new documents and scans on three nodes, compared with puts of etcd
     Writes(writes::Plan),
     /// Loading, searching and editing documents on one node, compared with Postgres and Meilisearch
     Documents(documents::Plan),

@@ -1,5 +1,7 @@
 //! CPU time of the built-in detector for English texts that no result cache has, in scans on one node.
 
+use std::path::PathBuf;
+
 use anyhow::{Result, ensure};
 use clap::Args;
 use tokio::time::Instant;
@@ -14,6 +16,9 @@ use crate::texts::{English, stamp};
 /// Options of this benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
+    /// A text file, or a folder of them, with English prose; by default model-written prose
+    #[arg(long, value_name = "PATH")]
+    english: Option<PathBuf>,
     /// Texts per call
     #[arg(long, default_value_t = 100)]
     texts: usize,
@@ -31,7 +36,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     let tenant = skep.tenant("bench", Limits::None).await?;
     let address = skep.address(0);
     let pids = skep.pids();
-    let english = English::new()?;
+    let english = English::open(plan.english.as_deref())?;
     let call = |number: usize| {
         let body = body(&english, number * plan.texts, plan.texts);
         request("POST /v1/scan", &address, Some(&tenant.key), Some(&body))

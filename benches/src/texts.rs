@@ -1,7 +1,11 @@
 //! Texts for the load of benchmarks: English prose for the detector, and words with the frequencies of a language for
 //! searches. Invariant: a number always gives the same text, which needs no escape in JSON or SQL.
 
-use anyhow::Result;
+pub(crate) mod corpus;
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Deserialize;
@@ -12,6 +16,8 @@ const OFFICE: &str = include_str!("../questions/office.jsonl");
 pub(crate) const ENGLISH_BYTES: usize = 512;
 /// Letters of a [`stamp`].
 pub(crate) const STAMP_LETTERS: usize = 8;
+/// Size of a document that is cut from prose.
+const DOCUMENT_BYTES: usize = 1024;
 const VOCABULARY: usize = 50_000;
 /// Words of a document, which then has about 1 kB.
 const DOCUMENT_WORDS: usize = 140;
@@ -61,12 +67,40 @@ impl English {
         Ok(English { prose })
     }
 
+    /// The prose of a file or of all files below a folder, or the built-in prose without a path.
+    pub(crate) fn open(path: Option<&Path>) -> Result<English> {
+        let Some(path) = path else { return English::new() };
+        let mut prose = String::new();
+        append(path, &mut prose).with_context(|| path.display().to_string())?;
+        ensure!(prose.len() > DOCUMENT_BYTES, "{} has too little text", path.display());
+        Ok(English { prose })
+    }
+
     /// A text of [`ENGLISH_BYTES`] that begins with the word `first`.
     pub(crate) fn text(&self, first: &str, number: usize) -> String {
         let start = number * ENGLISH_BYTES % (self.prose.len() - ENGLISH_BYTES);
         let end = start + ENGLISH_BYTES - first.len() - 1;
         format!("{first} {}", &self.prose[start..end])
     }
+}
+
+/// Appends the ASCII text of a file, or of the files below a folder in the order of their paths.
+fn append(path: &Path, prose: &mut String) -> Result<()> {
+    if path.is_dir() {
+        let mut entries = path.read_dir()?.collect::<std::io::Result<Vec<_>>>()?;
+        entries.sort_by_key(std::fs::DirEntry::path);
+        return entries.iter().try_for_each(|entry| append(&entry.path(), prose));
+    }
+    for byte in std::fs::read(path)? {
+        // Postgres indexes no word between angle brackets.
+        if byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\' | b'\'' | b'<') {
+            prose.push(char::from(byte));
+        } else if prose.as_bytes().last() != Some(&b' ') {
+            prose.push(' ');
+        }
+    }
+    prose.push(' ');
+    Ok(())
 }
 
 /// Invented words that follow Zipf's law: the frequency of a word is the inverse of its rank.

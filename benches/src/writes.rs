@@ -24,6 +24,9 @@ const WARM_UP: Duration = Duration::from_millis(300);
 /// Options of this benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
+    /// A text file, or a folder of them, with English prose; by default model-written prose
+    #[arg(long, value_name = "PATH")]
+    english: Option<PathBuf>,
     /// Seconds per cell
     #[arg(long, default_value_t = 1.0)]
     secs: f64,
@@ -34,7 +37,7 @@ pub(crate) struct Plan {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// The writes that are measured
-    #[arg(long, value_delimiter = ',', default_value = "put,submission,job,document")]
+    #[arg(long, value_delimiter = ',', default_value = "put,submission,job,document,scan")]
     only: Vec<Write>,
     /// The etcd program; by default the one on the PATH
     #[arg(long)]
@@ -54,6 +57,8 @@ enum Write {
     Job,
     /// A new document, stored and indexed
     Document,
+    /// A scan of one new text
+    Scan,
 }
 
 /// One kind of write with its own servers, so that its background work is charged to no other.
@@ -76,18 +81,22 @@ struct Rounds {
     samples: Vec<Sample>,
     /// CPU time of this process, which competes with the servers for the cores.
     load_cpu_ms: f64,
+    /// Context switches of the servers, in the same time as their CPU time.
+    switches: u64,
 }
 
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble("writes: 512 new bytes, sent to the leader of three processes");
+    let english = English::open(plan.english.as_deref())?;
     let mut contestants = Vec::new();
     for &write in &plan.only {
-        let Some(contestant) = Contestant::start(write, plan).await? else { continue };
+        let Some(contestant) = Contestant::start(write, plan, &english).await? else { continue };
         line(&format!("{}: processes {:?}", write.name(), contestant.pids));
         contestant.measure(1, WARM_UP, &mut Rounds::default()).await?;
         contestants.push(contestant);
     }
-    let head = [&["write", "clients"], HEAD.as_slice(), &["CPU-ms/op of the load"]].concat();
+    let head = [&["write", "clients"], HEAD.as_slice(), &["CPU-ms/op of the load", "switches/op"]]
+        .concat();
     let mut table = Table::new(&head);
     let mut notes = Vec::new();
     for &clients in &plan.clients {
@@ -142,6 +151,7 @@ impl Write {
             Write::Submission => "a submission",
             Write::Job => "a job that runs",
             Write::Document => "a new document",
+            Write::Scan => "a scan",
         }
     }
 }
@@ -151,15 +161,16 @@ impl Rounds {
         let ops: u64 = self.samples.iter().map(|sample| sample.ops).sum();
         let mut cells = Medians::of(&self.samples).cells().to_vec();
         cells.push(format!("{:.3}", self.load_cpu_ms / ops as f64));
+        cells.push(format!("{:.1}", self.switches as f64 / ops as f64));
         cells
     }
 }
 
 impl Contestant {
     /// Starts the servers of a write, or returns `None` if they are not installed.
-    async fn start(write: Write, plan: &Plan) -> Result<Option<Contestant>> {
+    async fn start(write: Write, plan: &Plan, english: &English) -> Result<Option<Contestant>> {
         if write != Write::Put {
-            return Self::start_skep(write, plan).await.map(Some);
+            return Self::start_skep(write, plan, english).await.map(Some);
         }
         let Some(program) = plan.etcd.clone().or_else(etcd::find) else {
             line("SKIPPED etcd: not installed (apt-get install etcd-server)");
@@ -172,7 +183,7 @@ impl Contestant {
         Ok(Some(Contestant { write, servers: Servers::Etcd(etcd), address, pids, requests }))
     }
 
-    async fn start_skep(write: Write, plan: &Plan) -> Result<Contestant> {
+    async fn start_skep(write: Write, plan: &Plan, english: &English) -> Result<Contestant> {
         let mut settings = plan.settings.clone();
         if write == Write::Submission {
             settings.extend(NO_WORKERS.map(str::to_owned));
@@ -180,11 +191,12 @@ impl Contestant {
         let skep = Skep::start_with(3, &settings).await?;
         let tenant = skep.tenant("bench", Limits::None).await?;
         let address = skep.address(tenant.leader);
-        let english = English::new()?;
         let one = |number: usize| {
             let text = english.text(STAMP, number);
             let (route, body) = if write == Write::Document {
                 ("POST /v1/documents", format!(r#"{{"text":"{text}"}}"#))
+            } else if write == Write::Scan {
+                ("POST /v1/scan", format!(r#"{{"docs":[{{"id":"d1","content":"{text}"}}]}}"#))
             } else {
                 let document = format!(r#"{{"id":"d1","content":"{text}"}}"#);
                 ("POST /v1/jobs", format!(r#"{{"type":"scan","documents":[{document}]}}"#))
@@ -201,6 +213,7 @@ impl Contestant {
     async fn measure(&self, clients: usize, time: Duration, rounds: &mut Rounds) -> Result<()> {
         let this = [std::process::id()];
         let queued_before = self.queued().await?;
+        let switches_before = cpu::Switches::read(&self.pids)?;
         let servers_before = cpu::used_ms(&self.pids)?;
         let load_before = cpu::used_ms(&this)?;
         let cycles = vec![self.requests.clone(); clients];
@@ -209,12 +222,13 @@ impl Contestant {
         let mut sample = load.run_stamped().await?;
         rounds.load_cpu_ms += cpu::used_ms(&this)? - load_before;
         match self.write {
-            Write::Put | Write::Submission => {}
+            Write::Put | Write::Submission | Write::Scan => {}
             Write::Job => self.wait_for_jobs().await?,
             Write::Document => tokio::time::sleep(cpu::INDEX_COMMIT).await,
         }
         cpu::wait_quiet(|| cpu::used_ms(&self.pids)).await?;
         sample.cpu_ms = cpu::used_ms(&self.pids)? - servers_before;
+        rounds.switches += cpu::Switches::read(&self.pids)?.since(&switches_before);
         if self.write == Write::Submission {
             let queued = self.queued().await?.saturating_sub(queued_before);
             ensure!(queued >= sample.ops, "only {queued} of {} jobs stayed queued", sample.ops);

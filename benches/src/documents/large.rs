@@ -2,22 +2,23 @@
 //! failed request, and any search without a hit, ends the run.
 
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use formats::process::memory;
-use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::disk::Usage;
 use super::node::{Node, Session};
 use crate::claims::Claims;
 use crate::cpu;
 use crate::sample::{HEAD, Medians, Sample, Seen};
 use crate::table::{Table, line, preamble};
-use crate::texts::Zipf;
+use crate::texts::corpus::Corpus;
 
 /// Pause between two searches during the load.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -28,6 +29,9 @@ const P99_MS_MAX: f64 = 50.0;
 /// Options of this benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
+    /// A text file, or a folder of them, with English prose; by default invented words
+    #[arg(long, value_name = "PATH")]
+    english: Option<PathBuf>,
     /// Documents of 1 kB
     #[arg(long, default_value = "1000000")]
     documents: NonZeroUsize,
@@ -44,20 +48,20 @@ pub(crate) struct Plan {
 
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
     preamble("large-tenant: documents of 1 kB, loaded into one node while a client searches");
-    let zipf = Arc::new(Zipf::new());
+    let corpus = Arc::new(Corpus::open(plan.english.as_deref())?);
     let mut node = Node::start(&plan.settings).await?;
     let pid = node.pid()?;
     line(&format!("skep: process {pid}"));
     let (loaded, progress) = watch::channel(0);
     // A task of its own, so that making the texts of a batch adds nothing to the latency of a search.
-    let searcher = search_during(node.session.another().await?, Arc::clone(&zipf), progress);
+    let searcher = search_during(node.session.another().await?, Arc::clone(&corpus), progress);
     let searcher = tokio::spawn(searcher);
-    let loader = load(&mut node.session, plan, &zipf, loaded, pid);
+    let loader = load(&mut node.session, plan, &corpus, loaded, pid);
     let ((), during) = tokio::try_join!(loader, async { searcher.await? })?;
     tokio::time::sleep(cpu::INDEX_COMMIT).await;
     cpu::wait_quiet(|| cpu::used_ms(&[pid])).await?;
     node.connect().await?;
-    let after = search_after(&mut node.session, plan, &zipf, pid).await?;
+    let after = search_after(&mut node.session, plan, &corpus, pid).await?;
 
     let mut table = Table::new(&[&["searches", "count"], &HEAD[1..4], &["max ms"]].concat());
     for (name, sample) in [("during the load", &during), ("after the load", &after)] {
@@ -68,7 +72,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     table.print();
     let after = Medians::of(&[after]);
     line(&format!("a search after the load: {:.2} CPU-ms", after.cpu_ms_per_op));
-    line(&format!("{}; disk {} MiB", memory_of(pid)?, disk_mib(&node).await?));
+    let usage = Usage::read(&node.skep.data(0), plan.documents.get()).await?;
+    line(&format!("{}; disk {} MiB", memory_of(pid)?, usage.total_mib()));
     let mut claims = Claims::default();
     let seen = format!("{:.2} ms", after.p99_ms);
     claims.hold("p99 of searches after the load under 50 ms", after.p99_ms < P99_MS_MAX, &seen);
@@ -80,7 +85,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
 async fn load(
     session: &mut Session,
     plan: &Plan,
-    zipf: &Zipf,
+    corpus: &Corpus,
     loaded: watch::Sender<usize>,
     pid: u32,
 ) -> Result<()> {
@@ -90,7 +95,7 @@ async fn load(
     let before = cpu::used_ms(&[pid])?;
     for first in (0..documents).step_by(plan.batch.get()) {
         let end = documents.min(first + plan.batch.get());
-        let texts: Vec<String> = (first..end).map(|number| zipf.text(number)).collect();
+        let texts: Vec<String> = (first..end).map(|number| corpus.text(number)).collect();
         session.add(&texts).await.with_context(|| format!("after {first} documents"))?;
         loaded.send_replace(end);
         if end / step > first / step || end == documents {
@@ -108,7 +113,7 @@ async fn load(
 /// Searches for words of the stored documents, until the load has ended.
 async fn search_during(
     mut session: Session,
-    zipf: Arc<Zipf>,
+    corpus: Arc<Corpus>,
     mut loaded: watch::Receiver<usize>,
 ) -> Result<Sample> {
     loaded.changed().await?;
@@ -116,7 +121,7 @@ async fn search_during(
     let mut seen = Seen::default();
     for number in 0.. {
         let documents = *loaded.borrow();
-        let took = find(&mut session, &zipf.query(number, documents)).await;
+        let took = find(&mut session, &corpus.query(number, documents)).await;
         seen.success(took.with_context(|| format!("a search in {documents} documents"))?);
         if loaded.has_changed().is_err() {
             break;
@@ -126,12 +131,17 @@ async fn search_during(
     Ok(seen.sample(begin.elapsed()))
 }
 
-async fn search_after(session: &mut Session, plan: &Plan, zipf: &Zipf, pid: u32) -> Result<Sample> {
+async fn search_after(
+    session: &mut Session,
+    plan: &Plan,
+    corpus: &Corpus,
+    pid: u32,
+) -> Result<Sample> {
     let before = cpu::used_ms(&[pid])?;
     let begin = Instant::now();
     let mut seen = Seen::default();
     for number in 0..plan.searches.get() {
-        seen.success(find(session, &zipf.query(number, plan.documents.get())).await?);
+        seen.success(find(session, &corpus.query(number, plan.documents.get())).await?);
     }
     Ok(Sample { cpu_ms: cpu::used_ms(&[pid])? - before, ..seen.sample(begin.elapsed()) })
 }
@@ -149,10 +159,4 @@ fn memory_of(pid: u32) -> Result<String> {
     let files = memory(pid, "RssFile:")? >> 20;
     let peak = memory(pid, "VmHWM:")? >> 20;
     Ok(format!("resident {resident} MiB, of which {files} are mapped files, peak {peak} MiB"))
-}
-
-async fn disk_mib(node: &Node) -> Result<u64> {
-    let usage = Command::new("du").arg("-sm").arg(node.skep.data(0)).output().await?.stdout;
-    let usage = String::from_utf8_lossy(&usage);
-    usage.split_whitespace().next().and_then(|mib| mib.parse().ok()).context("du gave no size")
 }
