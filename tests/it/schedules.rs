@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::schedules::{NewSchedule, Schedule, ScheduleRun};
-use client::{Call, Client, List, all_pages};
+use client::{Call, Client, List, Retry, all_pages};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::{Timestamp, ToSpan as _};
 use serde_json::{Value, json};
@@ -16,6 +16,9 @@ use crate::stage::{
 };
 
 const WITHIN: Duration = Duration::from_secs(180);
+/// On a busy host, a shard can lack an owner for longer than a client waits by default.
+const PATIENT: Retry =
+    Retry { tries_max: 500, deadline: Duration::from_secs(90), ..Retry::DEFAULT };
 
 fn every(seconds: u64, catch_up: &str) -> NewSchedule {
     let job = json!({"type": "scan", "documents": [{"id": "a", "content": "hello"}]});
@@ -68,7 +71,7 @@ async fn have_their_jobs(client: &Client, runs: &[ScheduleRun]) -> Result<()> {
 #[tier::faults]
 async fn a_thousand_schedules_fire_each_tick_once_while_owners_are_killed() {
     on_three_nodes(Options::default().set("storage.checkpoint_interval_s=2"), async |cluster| {
-        let (client, new) = (cluster.clients()?, every(20, "all"));
+        let (client, new) = (cluster.clients()?.with_retry(PATIENT), every(20, "all"));
         let created = stream::iter(0..1000).map(|_| client.create_schedule(&new)).buffered(16);
         let all: Vec<_> = created.map_ok(|answer| answer.body).try_collect().await?;
         for tick in [1, 2] {

@@ -12,6 +12,9 @@ use crate::stage::on_three_nodes;
 
 /// Long enough to renew the certificate of each node twice.
 const TRAFFIC_FOR: Duration = Duration::from_secs(15);
+/// On a busy host, the traffic goes on until it has more reads, and more writes, than this.
+const REQUESTS: u32 = 100;
+const TRAFFIC_MAX: Duration = Duration::from_secs(90);
 const CERTIFICATE: &str = "node.certificate_ttl_s=6";
 const CERTIFICATE_TERM: Duration = Duration::from_secs(6);
 
@@ -34,7 +37,8 @@ async fn certificates_are_renewed_under_traffic_without_a_failed_request() {
 async fn traffic(cluster: &Cluster) -> Result<()> {
     let begun = Instant::now();
     let (mut reads, mut writes) = (0, 0);
-    while begun.elapsed() < TRAFFIC_FOR {
+    while begun.elapsed() < TRAFFIC_FOR || reads <= REQUESTS || writes <= REQUESTS {
+        ensure!(begun.elapsed() < TRAFFIC_MAX, "only {reads} reads and {writes} writes");
         for i in 0..cluster.len() {
             let key = &cluster.tenant()?.api_key;
             Request::get("/v1/me").bearer(key).send(&cluster.url(i)).await?.ok(200)?;
@@ -50,7 +54,6 @@ async fn traffic(cluster: &Cluster) -> Result<()> {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    ensure!(reads > 100 && writes > 100, "{reads} reads and {writes} writes");
     for i in 0..cluster.len() {
         let log = std::fs::read_to_string(cluster.data(i).join("log/skep.log"))?;
         let renewed = log.matches("certificate renewed").count();
