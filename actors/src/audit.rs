@@ -1,5 +1,5 @@
-//! Audit of a node: writes records for refusals and reads, which have no log entry of their own, and signs the heads
-//! of audit chains.
+//! Audit of a node: writes records for refusals, reads and searches, which have no log entry of their own, and signs
+//! the heads of audit chains.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -21,6 +21,7 @@ use crate::remote::{Envelope, PeerTransport, ReplyFrame};
 use crate::router::Router;
 
 pub(crate) mod changes;
+mod unmerged;
 
 /// Envelope kind: a [`Head`], answered with a [`Signature`].
 pub(crate) const KIND_SIGN: u16 = 5;
@@ -61,6 +62,7 @@ struct Inner {
     /// Signals the end of a flush.
     landed: Notify,
     unknown_keys: Mutex<Vec<CallWithResponse>>,
+    unmerged: Mutex<unmerged::Queue>,
 }
 
 /// Requests of one tenant whose audit records are not written yet.
@@ -88,6 +90,7 @@ impl Auditor {
             flying: Mutex::default(),
             landed: Notify::new(),
             unknown_keys: Mutex::default(),
+            unmerged: Mutex::default(),
         };
         let auditor = Self { inner: Arc::new(inner) };
         tokio::spawn(auditor.clone().run());
@@ -143,6 +146,7 @@ impl Auditor {
             let flushes = waiting.into_iter().map(|(tenant, pending)| self.flush(tenant, pending));
             futures::future::join_all(flushes).await;
         };
+        let drained = futures::future::join(drained, self.drain_unmerged());
         let in_time = tokio::time::timeout(within, drained).await.is_ok();
         if !in_time || !self.pending().is_empty() {
             warn!("audited calls may be lost");
@@ -186,6 +190,7 @@ impl Auditor {
             if number.is_multiple_of(UNKNOWN_KEYS_EVERY) {
                 self.add_unknown_keys();
             }
+            self.flush_unmerged();
             for (tenant, pending) in self.due() {
                 let auditor = self.clone();
                 tokio::spawn(async move {
@@ -408,7 +413,7 @@ mod tests {
 
     use super::*;
 
-    fn call(code: &str, status: u16) -> CallWithResponse {
+    pub(super) fn call(code: &str, status: u16) -> CallWithResponse {
         let request_info = RequestInfo {
             request: "req_1".to_owned(),
             actor: "sk_live_…abcd".to_owned(),

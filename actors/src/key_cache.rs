@@ -30,6 +30,7 @@ mod lease;
 mod quota;
 mod renewal;
 mod reports;
+mod searches;
 mod sessions;
 mod table;
 mod terms;
@@ -40,6 +41,7 @@ mod uses;
 pub use cached_key::{Admitted, CachedKey};
 pub(crate) use lease::{NODE_LEASE, OWNER_LEASE};
 pub use quota::{SlotGuard, SpendOutcome};
+pub use searches::SearchAdmission;
 pub use sessions::{CachedSession, SessionClaims, SignedIn};
 pub use terms::{SLOT_WAIT_MS, TightestLimit};
 

@@ -13,6 +13,7 @@ use crate::stage::{Account, account, call, eventually, operator, same, text};
 mod failover;
 mod invoices;
 mod meters;
+mod searches;
 mod site;
 
 const WITHIN: Duration = Duration::from_secs(90);

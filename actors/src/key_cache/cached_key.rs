@@ -59,7 +59,9 @@ pub struct CachedKey {
 
     /// When the last quota batch was requested.
     granted_at_us: AtomicU64,
-    /// Limit checks that this node has admitted and not yet added to its tallies.
+    /// The key has searched on this node, which keeps its quota batches small.
+    pub(super) has_searched: AtomicBool,
+    /// Requests that this node has admitted and not yet added to its tallies.
     checks: AtomicU64,
     /// Number of the request that brought the quota batch; 0 when the owner has no batch on record for this node.
     batch_number: AtomicU64,
@@ -146,6 +148,7 @@ impl CachedKey {
             exhausted_until_us: AtomicU64::new(0),
             had: AtomicU64::new(0),
             granted_at_us: AtomicU64::new(0),
+            has_searched: AtomicBool::new(false),
             checks: AtomicU64::new(0),
             batch_number: AtomicU64::new(0),
             window_ends_us: AtomicU64::new(0),
@@ -226,7 +229,7 @@ impl CachedKey {
         self.checks.load(Ordering::Relaxed) > 0
     }
 
-    /// Adds the limit checks that this node has admitted to the meter of requests.
+    /// Adds the requests that this node has admitted to the meter of requests.
     pub(super) fn tally_checks(&self) {
         let requests = self.checks.swap(0, Ordering::Relaxed);
         if requests > 0 {

@@ -13,11 +13,12 @@ use raft::boxed;
 use tokio::time::Instant;
 
 use super::cached_key::{Admitted, CachedKey};
+use super::searches::idle_batch_max;
 use super::{KeyCache, clock};
 use crate::owner_request::OwnerError;
 
 /// Longest wait of a request for a quota batch.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(2);
 /// Time that a quota batch should last.
 const BATCH_DURATION_US: u64 = 250_000;
 /// Time that a small quota batch may last: each batch costs a log entry, and the owner grants a third of what is
@@ -186,7 +187,7 @@ impl KeyCache {
 
     /// Requests a quota batch, or waits for the request that is under way.
     #[boxed]
-    async fn more(
+    pub(super) async fn more(
         &self,
         key: &Arc<CachedKey>,
         units: u64,
@@ -291,9 +292,13 @@ impl KeyCache {
             let spent = u128::from(spent) * u128::from(us) / u128::from(took_us);
             u64::try_from(spent).unwrap_or(BATCH_MAX)
         };
+        let has_searched = key.has_searched.load(Ordering::Relaxed);
+        let small_max =
+            if has_searched { idle_batch_max(key.limits()).min(SMALL_MAX) } else { SMALL_MAX };
+        let first = FIRST.min(small_max);
         // Grows at most twofold, so that one burst does not hoard quota.
-        let bound = (key.granted() * 2).clamp(FIRST, BATCH_MAX);
-        within(BATCH_DURATION_US).max(within(SMALL_US).min(SMALL_MAX)).clamp(FIRST, bound)
+        let bound = (key.granted() * 2).clamp(first, BATCH_MAX);
+        within(BATCH_DURATION_US).max(within(SMALL_US).min(small_max)).clamp(first, bound)
     }
 
     /// Revokes cached keys and returns their remaining quota.

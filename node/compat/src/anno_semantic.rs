@@ -150,12 +150,11 @@ async fn index(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Index>) -> 
 #[utoipa::path(post, path = "/anno/v1/semantic/search", tag = "facades", operation_id = "anno_semantic_search",
     responses((status = 200, description = "`results` with `id`, `content`, `score`, `metadata`", body = Value)))]
 async fn find(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) -> HttpResult {
-    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
-    let compute = async |grant| {
+    let compute = async |admitted| {
         let Semantic(mut search, least) = body.value;
         let mut seen = HashSet::new();
         let limit = std::mem::replace(&mut search.query.limit, PASSAGES_MAX);
-        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
+        let (charged, found) = search.run_counted(&app, &caller, admitted, body.digests).await?;
         let hits = found
             .hits
             .iter()
@@ -166,12 +165,12 @@ async fn find(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) ->
                 "quarantined": hit.quarantined});
             WithStored::new(fields, "metadata", &hit.metadata)
         });
-        Ok(admitted.respond(
+        Ok(charged.respond(
             StatusCode::OK,
             &WithStored::new(json!({}), "results", results.collect::<Vec<_>>()),
         ))
     };
-    once.respond(compute).await
+    metering::respond(&app, &caller, body.digests, compute).await
 }
 
 /// Anno: answer a question

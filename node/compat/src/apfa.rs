@@ -251,18 +251,18 @@ async fn find(
     caller: Caller<DOCUMENTS_READ>,
     Query(SearchQuery { search, offset, limit, least, created_ms }): Query<SearchQuery>,
 ) -> HttpResult {
-    let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
+    let admitted = metering::Admitted::of_get(&app, &caller).await?;
     let viewpoint = caller.viewpoint(&app).await?;
     let query = search.query.question.clone();
     let began = Instant::now();
-    let hits = search.run(&app, &viewpoint, grant).await?.hits;
+    let hits = search.run(&app, &viewpoint, admitted.grant()).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
-    metering::count(&app, &caller, metering::Request::Counted).await?;
+    let charged = admitted.charge_get(&app, &caller).await?;
     let all = results(&hits, least);
     let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
     let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
         "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3});
-    Ok(counted.respond(axum::Json(WithStored::new(fields, "results", page))))
+    Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "results", page)))
 }
 
 /// Query of the search for similar documents.
@@ -295,7 +295,7 @@ async fn similar(
     let viewpoint = caller.viewpoint(&app).await?;
     let (document, _) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
-    let (grant, counted) = caller.admit_counted(&app, metering::demand()).await?;
+    let admitted = metering::Admitted::of_get(&app, &caller).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
     let question = read.text.chars().take(SAMPLE_CHARS).collect();
@@ -303,14 +303,14 @@ async fn similar(
     let id = document.id.to_string();
     let mut search = Search::hybrid(question, Scope::default(), PASSAGES_MAX);
     search.query.mode = Mode::Vector;
-    let mut hits = search.run(&app, &viewpoint, grant).await?.hits;
-    metering::count(&app, &caller, metering::Request::Counted).await?;
+    let mut hits = search.run(&app, &viewpoint, admitted.grant()).await?.hits;
+    let charged = admitted.charge_get(&app, &caller).await?;
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);
     let fields = json!({"document_id": id, "total_results": found.len(),
         "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
-    Ok(counted.respond(axum::Json(WithStored::new(fields, "similar_documents", found))))
+    Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "similar_documents", found)))
 }
 
 /// A search, and the number of results.
@@ -341,16 +341,15 @@ impl FromShape for Semantic {
 #[utoipa::path(post, path = "/apfa/documents/semantic-search", tag = "facades", operation_id = "apfa_semantic_search",
     responses((status = 200, description = "`results` and `total_results`", body = Value)))]
 async fn semantic(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>) -> HttpResult {
-    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
-    let compute = async |grant| {
+    let compute = async |admitted| {
         let Semantic(search, limit) = body.value;
-        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
+        let (charged, found) = search.run_counted(&app, &caller, admitted, body.digests).await?;
         let mut results = results(&found.hits, 0.0);
         results.truncate(limit);
         let fields = json!({"total_results": results.len()});
-        Ok(admitted.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
+        Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
     };
-    once.respond(compute).await
+    metering::respond(&app, &caller, body.digests, compute).await
 }
 
 /// APFA: the status of the index

@@ -23,6 +23,10 @@ use crate::error::{Code, Problem};
 use crate::idempotency::IdempotentWrite;
 use crate::served::NotInLog;
 
+mod searches;
+
+pub use searches::ChargedHere;
+
 /// The result of an admission that no limit has refused.
 #[derive(Debug)]
 pub enum Admitted {

@@ -39,7 +39,7 @@ use crate::foreign::{Ignored, Interface, ProtocolError};
 use crate::front_door::{Client, FrontDoor};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
-use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served};
+use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served, Unmerged};
 use crate::status::Status;
 
 mod caller;
@@ -339,7 +339,9 @@ async fn audit(auditor: &Auditor, context: &Context, response: Response) -> Resp
         call: Call { request_info, code, replayed, count: 1 },
         response: digest,
     };
+    let is_unmerged = response.extensions().get::<Unmerged>().is_some();
     match known {
+        Some(known) if is_unmerged => auditor.enqueue_unmerged(known.tenant, call),
         Some(known) => auditor.enqueue(known.tenant, call),
         None => auditor.enqueue_unknown_key(call),
     }

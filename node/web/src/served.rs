@@ -58,6 +58,10 @@ impl Served {
 #[derive(Debug, Clone, Copy)]
 pub struct NotInLog;
 
+/// Response extension beside [`NotInLog`]: the audit record is never merged into the count of a similar one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unmerged;
+
 /// The nodes that scored documents of a request, each with the reason for its last choice. A response extension
 /// for the access line.
 #[derive(Debug, Clone, Default)]

@@ -20,8 +20,10 @@ async fn grant(cluster: &Cluster, home: &Account, credit: &Value) -> Result<Resp
 async fn a_preview_has_the_prices_of_another_plan_and_changes_nothing() {
     on_shared_nodes(async |cluster| {
         let home = &owing_a_dollar(cluster, "previewing").await?;
-        let search = json!({"query": "rent"});
-        call(cluster, 1, &home.key, "POST", "/v1/search", Some(&search)).await?.ok(200)?;
+        // With a key, the search is on its meter before the response.
+        let search = request(&home.key, "POST /v1/search", &json!({"query": "rent"}))?
+            .header("Idempotency-Key", client::new_idempotency_key());
+        search.send(&cluster.url(1)).await?.ok(200)?;
         let tiers = json!([{"up_to": 3, "unit_micros": 50_000}, {"unit_micros": 10_000}]);
         let prices =
             json!({"documents": {"included": 2, "tiers": tiers}, "searches": each(15_000)});

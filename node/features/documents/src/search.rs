@@ -22,7 +22,6 @@ use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::Cursor;
 use web::quoted::Quoted;
-use web::replies::IdempotentRequest;
 
 use crate::scopes;
 
@@ -38,6 +37,7 @@ mod texts;
 
 use hits::Extras;
 pub use hits::Hit;
+use metering::{Admitted, Charged};
 use pairs::{Model, Pairs};
 
 const PATH: &str = "/v1/search";
@@ -184,15 +184,14 @@ async fn passages(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Request>)
         search.query.skip =
             rank.ok_or_else(|| Problem::invalid("/cursor", "is not a cursor of this search"))?;
     }
-    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(metering::demand());
-    let compute = async |grant| {
-        let (admitted, found) = search.run_counted(&app, &caller, grant, body.digests).await?;
+    let compute = async |admitted| {
+        let (charged, found) = search.run_counted(&app, &caller, admitted, body.digests).await?;
         let next =
             found.next.filter(|&rank| rank < RANKS_MAX).and_then(|rank| codec::encode(&rank).ok());
         let list = List::new(found.hits, next.map(|rank| cursors.encode(&key, &rank)));
-        Ok(admitted.respond(StatusCode::OK, &Hits { list, remarks: found.remarks }))
+        Ok(charged.respond(StatusCode::OK, &Hits { list, remarks: found.remarks }))
     };
-    once.respond(compute).await
+    metering::respond(&app, &caller, body.digests, compute).await
 }
 
 impl Search {
@@ -210,13 +209,19 @@ impl Search {
         self,
         app: &App,
         caller: &Caller<DOCUMENTS_READ>,
-        grant: Grant,
+        admitted: Admitted,
         body: BodyDigests,
-    ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        self.run_as(Meter::Searches, app, caller, grant, body).await
+    ) -> Result<(Charged, Retrieved), Problem> {
+        let viewpoint = caller.viewpoint(app).await?;
+        let found = self.run(app, &viewpoint, admitted.grant()).await?;
+        if let Some(here) = admitted.charge_here(app, caller).await? {
+            return Ok((Charged::Here(here), found));
+        }
+        let written = commit(Meter::Searches, app, caller, body, found.documents()).await?;
+        Ok((Charged::Committed(Box::new(written)), found))
     }
 
-    /// Like [`Self::run_counted`], for the work of another meter that begins with a search.
+    /// Like [`Self::run_counted`], for the work of another meter that begins with a search. It has a log entry.
     pub(crate) async fn run_as(
         self,
         meter: Meter,
@@ -227,9 +232,7 @@ impl Search {
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
         let viewpoint = caller.viewpoint(app).await?;
         let found = self.run(app, &viewpoint, grant).await?;
-        let write = caller.idempotent_write(body);
-        let mut written = app.transact(caller, Vec::new(), app.metered(meter), &write).await?;
-        written.quoted = found.documents();
+        let written = commit(meter, app, caller, body, found.documents()).await?;
         Ok((written, found))
     }
 
@@ -312,6 +315,21 @@ impl Search {
         let hits = hits::read(app, viewpoint.tenant, passages, extras).await?;
         Ok(Retrieved { hits, weights, encoder, remarks, next: has_more.then_some(end) })
     }
+}
+
+/// Counts and audits a request with one unit of a meter, in a log entry.
+#[boxed]
+async fn commit(
+    meter: Meter,
+    app: &App,
+    caller: &Caller<DOCUMENTS_READ>,
+    body: BodyDigests,
+    quoted: Quoted,
+) -> Result<CommittedWrite, Problem> {
+    let write = caller.idempotent_write(body);
+    let mut written = app.transact(caller, Vec::new(), app.metered(meter), &write).await?;
+    written.quoted = quoted;
+    Ok(written)
 }
 
 /// The steps before a caller sees hits: the audit of their reads, and their verdicts.

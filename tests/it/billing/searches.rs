@@ -1,0 +1,122 @@
+//! A search without a log entry is limited, metered and audited like one with an entry.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use futures::future::try_join_all;
+
+use super::*;
+use crate::stage::on_shared_nodes;
+
+fn search(home: &Account) -> Result<Request> {
+    request(&home.key, "POST /v1/search", &json!({"query": "rent"}))
+}
+
+/// The audit records of the successful searches of a tenant.
+async fn records(cluster: &Cluster, home: &Account) -> Result<Vec<Value>> {
+    let mut page = get(cluster, home, "/v1/audit?status=200&limit=500").await?;
+    let mut all: Vec<Value> = serde_json::from_value(page["data"].take())?;
+    all.retain(|it| it["path"].as_str().is_some_and(|path| path.contains("search")));
+    Ok(all)
+}
+
+#[tier::api]
+async fn searches_share_log_entries_and_each_is_audited_and_metered() {
+    on_shared_nodes(async |cluster| {
+        let home = &tenant_on(cluster, "searching", json!({"per_month": 9})).await?;
+        let query = json!({"query": "rent"});
+        let doors = [
+            search(home)?,
+            request(&home.key, "POST /anno/v1/semantic/search", &query)?,
+            request(&home.key, "POST /apfa/documents/semantic-search", &query)?,
+            request(&home.key, "GET /apfa/documents/search?query=rent", &Value::Null)?,
+        ];
+        for node in 0..3 {
+            for door in doors.iter().cycle().take(20) {
+                let response = door.send(&cluster.url(node)).await?;
+                response.ok(200)?;
+                same("the limit", response.header("x-ratelimit-remaining"), Some("9"))?;
+                ensure!(response.header("skep-owner").is_some(), "no Skep-Owner");
+            }
+        }
+        let wanted = counts(&[("requests", 60), ("searches", 60)]);
+        eventually("the records and the tallies", WITHIN, async || {
+            same("meters", &meters(cluster, home).await?, &wanted)?;
+            let all = records(cluster, home).await?;
+            let distinct = |name: &str| {
+                all.iter().map(|it| it[name].to_string()).collect::<BTreeSet<_>>().len()
+            };
+            same("audited requests", distinct("request_id"), 60)?;
+            ensure!(distinct("index") < 45, "{} log entries", distinct("index"));
+            Ok(())
+        })
+        .await
+    })
+    .await;
+}
+
+#[tier::api]
+async fn three_nodes_admit_exactly_the_searches_that_a_day_has_left() {
+    on_shared_nodes(async |cluster| {
+        let home = &tenant_on(cluster, "searching-daily", json!({"per_day": 300})).await?;
+        let most = json!({"policy": "per_day", "units": 270});
+        call(cluster, 0, &home.key, "POST", "/v1/limits/check", Some(&most)).await?.ok(200)?;
+        let admitted = AtomicU64::new(0);
+        // A slow node may return its batch after the others were refused.
+        eventually("the whole quota", WITHIN, async || {
+            try_join_all((0..3).map(|node| exhaust(cluster, home, node, &admitted))).await?;
+            ensure!(admitted.load(Ordering::Relaxed) >= 30, "{admitted:?} searches");
+            Ok(())
+        })
+        .await?;
+        same("searches", admitted.into_inner(), 30)
+    })
+    .await;
+}
+
+/// Searches through a node until it refuses.
+async fn exhaust(
+    cluster: &Cluster,
+    home: &Account,
+    node: usize,
+    admitted: &AtomicU64,
+) -> Result<()> {
+    for _ in 0..40 {
+        let response = search(home)?.send(&cluster.url(node)).await?;
+        if response.status != 200 {
+            return response.problem(429, "quota_exceeded").map(drop);
+        }
+        admitted.fetch_add(1, Ordering::Relaxed);
+    }
+    Ok(())
+}
+
+#[tier::api]
+async fn a_price_a_slot_a_key_or_an_audited_hit_is_committed_before_the_response() {
+    on_shared_nodes(async |cluster| {
+        let has_entry = async |sent: Request| {
+            let response = sent.send(&cluster.url(1)).await?;
+            response.ok(200)?;
+            anyhow::Ok(response.header("skep-index").is_some())
+        };
+        for (name, plan) in [
+            ("searching-priced", json!({"prices": {"searches": each(1)}})),
+            ("searching-requests", json!({"prices": {"requests": each(1)}})),
+            ("searching-slots", json!({"concurrency": 5})),
+        ] {
+            let home = &tenant_on(cluster, name, plan).await?;
+            same(name, has_entry(search(home)?).await?, true)?;
+            same(name, meters(cluster, home).await?, counts(&[("requests", 1), ("searches", 1)]))?;
+        }
+        let home = &tenant_on(cluster, "searching-free", json!({"per_day": 1000})).await?;
+        let keyed = search(home)?.header("Idempotency-Key", client::new_idempotency_key());
+        same("with a key", has_entry(keyed).await?, true)?;
+        same("without a key", has_entry(search(home)?).await?, false)?;
+        let lease = json!({"text": "The rent is due.", "restricted": true});
+        call(cluster, 0, &home.key, "POST", "/v1/documents", Some(&lease)).await?.ok(201)?;
+        search(home)?.send(&cluster.url(1)).await?.ok(200)?;
+        let all = records(cluster, home).await?;
+        same("reads", all.iter().filter(|it| it["details"][0]["action"] == "read").count(), 1)
+    })
+    .await;
+}
