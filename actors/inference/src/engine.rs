@@ -7,17 +7,7 @@ mod rten;
 
 use std::path::Path;
 
-use super::{EngineChoice, LoadError, model::OUTPUTS};
-
-/// A padded batch: `rows` windows of `width` ids, row after row.
-#[derive(Debug, Default)]
-pub(super) struct Batch {
-    pub(super) rows: usize,
-    pub(super) width: usize,
-    pub(super) ids: Vec<i32>,
-    /// The factor for the sum of each row, which falls with the number of its ids.
-    pub(super) scales: Vec<f32>,
-}
+use super::{EngineChoice, LoadError, features::Features, model::Outputs};
 
 /// A run that failed. Nothing of the batch was scored; trying again is harmless.
 #[derive(Debug, thiserror::Error)]
@@ -37,8 +27,14 @@ pub enum EngineError {
 pub(super) trait Engine: Send + Sync {
     fn name(&self) -> &'static str;
     fn version(&self) -> &str;
-    /// [`OUTPUTS`] logits per row, in the order of the rows.
-    fn run(&self, batch: &Batch) -> Result<Vec<f32>, EngineError>;
+    /// The outputs for each part, in order and in units of a logit. `padded_tokens` limits one run of a graph.
+    /// The engine may leave out the kinds of a part whose log-odds are all below `kinds_from`.
+    fn run(
+        &self,
+        features: &mut dyn Iterator<Item = Features>,
+        padded_tokens: usize,
+        kinds_from: f32,
+    ) -> Result<Vec<Outputs>, EngineError>;
     /// An instance for another thread.
     fn slot(&self) -> Result<Box<dyn Engine>, LoadError>;
 }
@@ -66,12 +62,4 @@ fn rten_because(model: &'static [u8], reason: &str) -> Result<Box<dyn Engine>, L
     let engine = rten::RtenEngine::load(model)?;
     tracing::info!(engine = "rten", version = engine.version(), reason, "inference engine");
     Ok(Box::new(engine))
-}
-
-/// Refuses an answer of the wrong size, so that no row is read past it.
-fn shaped(engine: &'static str, rows: usize, logits: Vec<f32>) -> Result<Vec<f32>, EngineError> {
-    if logits.len() != rows * OUTPUTS {
-        return Err(EngineError::Shape { engine, rows, found: logits.len() });
-    }
-    Ok(logits)
 }

@@ -15,7 +15,9 @@ use super::{
 };
 
 /// Probability of an attack from which the model adds a reason and a span of its own.
-const MODEL_FROM: f32 = 0.5;
+pub(super) const MODEL_FROM: f32 = 0.5;
+/// Log-odds a little below [`MODEL_FROM`]. No verdict names the kind of attack of a window with lower ones.
+pub(super) const KINDS_FROM: f32 = -0.1;
 /// Log-odds of the probability 0.695, from which a risk rounds to [`QUARANTINE_AT`].
 const QUARANTINE_ODDS: f32 = 0.8236;
 

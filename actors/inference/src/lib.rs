@@ -72,7 +72,7 @@ pub enum EngineChoice {
 pub struct Options {
     /// Where libonnxruntime is. First in the search, before `ORT_DYLIB_PATH` and `lib/` beside the binary.
     pub library: Option<PathBuf>,
-    /// Bound of one micro-batch in padded tokens.
+    /// Bound of one micro-batch of ONNX Runtime in padded tokens.
     pub padded_tokens: usize,
     /// Another training of the built-in model, to be measured in its place.
     pub retrained: Option<&'static [u8]>,
@@ -106,7 +106,7 @@ pub enum LoadError {
 
 /// One inference slot: rules, model and engine, ready to run on one thread.
 ///
-/// Sharing it between threads is safe and makes them take turns; [`Scanner::slot`] gives a second thread its own.
+/// Sharing it between threads is safe and may make them take turns; [`Scanner::slot`] gives a thread its own.
 pub struct Scanner {
     rules: Arc<Rules>,
     engine: Box<dyn Engine>,
@@ -131,8 +131,7 @@ impl Scanner {
         Ok(scanner)
     }
 
-    /// Another slot over the same rules and weights: its own session or thread, nothing parsed twice where the
-    /// engine allows it.
+    /// Another slot over the same rules and weights: with ONNX Runtime, it has its own session.
     pub fn slot(&self) -> Result<Scanner, LoadError> {
         Ok(Scanner {
             rules: Arc::clone(&self.rules),

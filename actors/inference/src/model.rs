@@ -8,7 +8,7 @@ use protocol::models::Source;
 use super::LoadError;
 use super::bundle::Offsets;
 
-/// The model file itself; `load_static_slice` reads the weights in place.
+/// The model file itself; the embedded engine reads the weights in place.
 pub(super) static BYTES: &[u8] =
     include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/docrisk.onnx"));
 
@@ -40,7 +40,7 @@ pub(super) const KINDS: [&str; 3] =
 pub(super) const PADDING_ID: i32 = 0;
 
 /// Added to the number of ids of a window, so that two words cannot be as sure as twenty.
-pub(super) const SMOOTHING: usize = 100;
+const SMOOTHING: usize = 100;
 
 /// Padded tokens of one run. More than [`super::batch::PADDED_TOKENS_DEFAULT`], because a token costs this model
 /// one table row and no attention: the fixed cost of a run is what a batch has to share.
@@ -73,6 +73,11 @@ impl ModelIdentity {
             precision: manifest("precision").to_owned(),
         }
     }
+}
+
+/// The factor for the sum of the weights of a window with this many ids.
+pub(super) fn scale(ids: usize) -> f32 {
+    1.0 / ((ids + SMOOTHING) as f32).sqrt()
 }
 
 /// The logits for a source, if the numbers are the output of a detector.

@@ -2,6 +2,8 @@
 //! invisible characters, makes look-alike letters in mixed-script words Latin, and collapses white space. Each byte of
 //! the result maps back to its position in the original.
 
+use std::ops::Range;
+
 use unicode_normalization::{UnicodeNormalization, char::is_combining_mark};
 
 use super::confusables;
@@ -60,10 +62,10 @@ impl Normal {
         (first, last.map_or(first, |last| last + 1).max(first))
     }
 
-    /// The normal form of a character range of the original.
-    pub(super) fn part(&self, (start, end): (u32, u32)) -> &str {
+    /// The bytes of the normal form for a character range of the original.
+    pub(super) fn part(&self, (start, end): (u32, u32)) -> Range<usize> {
         let byte = |character| self.origins.partition_point(|&origin| origin < character);
-        &self.text[byte(start)..byte(end)]
+        byte(start)..byte(end)
     }
 
     pub(super) fn starts_line(&self, at: usize) -> bool {
@@ -83,6 +85,7 @@ impl Normal {
         self.characters = bytes.len() as u32;
     }
 
+    #[inline(always)]
     fn push(&mut self, c: char, origin: u32) {
         self.text.push(c);
         for _ in 0..c.len_utf8() {

@@ -6,66 +6,102 @@ use std::sync::LazyLock;
 const LINES: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/models/docrisk.vocab"));
 
+/// Pieces for one entry of the index.
+const BLOCK: usize = 16;
+
 static VOCABULARY: LazyLock<Vocabulary> = LazyLock::new(Vocabulary::read);
 
 /// The pieces of a text, as positions in the vocabulary. Unknown characters have none.
 pub(super) fn split(text: &str) -> Vec<usize> {
+    with_starts(text).into_iter().map(|(_, piece)| piece).collect()
+}
+
+/// The first byte of each piece of a text, and its position in the vocabulary.
+pub(super) fn with_starts(text: &str) -> Vec<(usize, usize)> {
     let vocabulary = &*VOCABULARY;
     let mut pieces = Vec::with_capacity(text.len() / 2);
-    let mut rest = text.as_bytes();
-    while !rest.is_empty() {
-        let found = vocabulary.longest(rest);
-        pieces.extend(found);
-        rest = &rest[found.map_or(1, |at| vocabulary.pieces[at].len())..];
+    let mut start = 0;
+    while start < text.len() {
+        let found = vocabulary.longest(&text.as_bytes()[start..]);
+        pieces.extend(found.map(|piece| (start, piece)));
+        start += found.map_or(1, |at| vocabulary.pieces[at].length.into());
     }
     pieces
 }
 
-/// Three lists with an entry for each piece, and an index of them.
+/// The pieces, and an index of them that is small enough for the processor's cache.
 struct Vocabulary {
-    /// For each pair of bytes, the number of pieces that sort before it. The last entry counts all.
-    starts: Vec<u32>,
     /// Sorted by bytes.
-    pieces: Vec<&'static [u8]>,
-    /// The [`head`] of the piece. Numbers are much quicker to search than slices.
-    heads: Vec<u64>,
-    /// Position of the longest other piece that the piece begins with.
-    prefixes: Vec<Option<u32>>,
+    pieces: Vec<Piece>,
+    /// The [`head`] of the first piece of each [`BLOCK`].
+    blocks: Vec<u64>,
+}
+
+struct Piece {
+    /// Its [`head`]. Numbers are much quicker to compare than slices.
+    head: u64,
+    /// Its first byte in [`LINES`].
+    start: u32,
+    /// Position of the longest other piece that it begins with, little-endian; beyond all pieces if there is none.
+    prefix: [u8; 3],
+    length: u8,
+}
+
+impl Piece {
+    fn bytes(&self) -> &'static [u8] {
+        &LINES.as_bytes()[self.start as usize..][..self.length.into()]
+    }
 }
 
 impl Vocabulary {
     fn read() -> Vocabulary {
-        let pieces: Vec<_> = LINES.lines().map(str::as_bytes).collect();
-        let heads: Vec<_> = pieces.iter().copied().map(head).collect();
-        let start = |pair| heads.partition_point(|&head| first_pair(head) < pair) as u32;
-        let starts = (0..=1 << u16::BITS).map(start).collect();
-        let prefixes = Vec::with_capacity(pieces.len());
-        let mut vocabulary = Vocabulary { starts, pieces, heads, prefixes };
-        for at in 0..vocabulary.pieces.len() {
-            let prefix = vocabulary.longest_among(at, vocabulary.pieces[at]);
-            vocabulary.prefixes.push(prefix.map(|prefix| prefix as u32));
+        let pieces = Vec::with_capacity(LINES.bytes().filter(|&byte| byte == b'\n').count());
+        let mut vocabulary = Vocabulary { pieces, blocks: Vec::new() };
+        for (at, line) in LINES.lines().map(str::as_bytes).enumerate() {
+            let prefix = vocabulary.longest_among(at, line).map_or(u32::MAX, |at| at as u32);
+            let [prefix @ .., _] = prefix.to_le_bytes();
+            let start = (line.as_ptr().addr() - LINES.as_ptr().addr()) as u32;
+            vocabulary.pieces.push(Piece {
+                head: head(line),
+                start,
+                prefix,
+                length: line.len() as u8,
+            });
         }
+        vocabulary.blocks =
+            vocabulary.pieces.iter().step_by(BLOCK).map(|piece| piece.head).collect();
         vocabulary
     }
 
     /// Position of the longest piece that `text` begins with.
     fn longest(&self, text: &[u8]) -> Option<usize> {
         let head = head(text);
-        let [start, end] = [0, 1].map(|next| self.starts[first_pair(head) + next] as usize);
-        let before = start + self.heads[start..end].partition_point(|&other| other < head);
-        let alike = self.heads[before..].iter().take_while(|&&other| other == head).count();
-        let count = before + self.pieces[before..][..alike].partition_point(|&piece| piece <= text);
+        let start = self.blocks.partition_point(|&other| other < head).saturating_sub(1) * BLOCK;
+        // Unlike a binary search, counting waits for memory only once.
+        let block = &self.pieces[start..self.pieces.len().min(start + BLOCK)];
+        let before = start + block.iter().filter(|piece| piece.head < head).count();
+        let alike = self.pieces[before..].iter().take_while(|piece| piece.head == head).count();
+        let count =
+            before + self.pieces[before..][..alike].partition_point(|piece| piece.bytes() <= text);
         self.longest_among(count, text)
     }
 
     /// The same, where the first `count` pieces are those that sort before `text` or equal it. A piece that fits is
     /// the last of them or a prefix of it.
     fn longest_among(&self, count: usize, text: &[u8]) -> Option<usize> {
+        let head = head(text);
         let mut at = count.checked_sub(1)?;
-        while !text.starts_with(self.pieces[at]) {
-            at = self.prefixes[at]? as usize;
+        loop {
+            let piece = self.pieces.get(at)?;
+            let equal_bytes = (piece.head ^ head).leading_zeros() / u8::BITS;
+            if equal_bytes >= piece.length.into()
+                || piece.head == head && text.starts_with(piece.bytes())
+            {
+                return Some(at);
+            }
+            let [low, middle, high] = piece.prefix;
+            at = u32::from_le_bytes([low, middle, high, 0]) as usize;
         }
-        Some(at)
     }
 }
 
@@ -75,17 +111,21 @@ fn head(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(padded))
 }
 
-fn first_pair(head: u64) -> usize {
-    (head >> (u64::BITS - u16::BITS)) as usize
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Parts of a text share the pieces of their words, and [`head`] pads with zeros.
+    #[test]
+    fn no_piece_has_a_blank_after_its_start_or_a_zero() {
+        for piece in LINES.lines().map(str::as_bytes) {
+            assert!(!piece[1..].contains(&b' ') && !piece.contains(&0), "{piece:?}");
+        }
+    }
+
     #[test]
     fn the_longest_piece_is_found_around_every_piece() {
-        let pieces = &VOCABULARY.pieces;
+        let pieces = &Vec::from_iter(LINES.lines().map(str::as_bytes));
         let by_trying = |text: &[u8]| {
             (1..=text.len()).rev().find_map(|end| pieces.binary_search(&&text[..end]).ok())
         };

@@ -8,6 +8,7 @@ mod phrases;
 mod table;
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use regex::bytes::{Regex, RegexBuilder};
@@ -26,6 +27,9 @@ const PATTERN_BYTES_MAX: usize = 240;
 /// Bound on one compiled expression, so that a careless rule fails the build's tests and not a node's memory.
 const EXPRESSION_BYTES_MAX: usize = 4 << 20;
 
+/// Bytes at the start of a phrase for which the automaton has full tables. A search seldom gets further.
+const DENSE_DEPTH: usize = 4;
+
 /// A fixed phrase, or a pattern that begins at one of its triggers.
 struct Rule {
     class: Class,
@@ -34,7 +38,27 @@ struct Rule {
     kind: PhraseKind,
     /// Only at the start of a line.
     line: bool,
-    pattern: Option<Regex>,
+    pattern: Option<Expression>,
+}
+
+/// A regular expression that is compiled at its first use. Many are never triggered, and all together take 3 MB.
+struct Expression {
+    source: &'static str,
+    compiled: OnceLock<Regex>,
+}
+
+impl Expression {
+    fn new(source: &'static str) -> Self {
+        Self { source, compiled: OnceLock::new() }
+    }
+
+    fn compiled(&self) -> &Regex {
+        self.compiled.get_or_init(|| {
+            let mut builder = RegexBuilder::new(&format!("^(?:{})", table::unfolded(self.source)));
+            let built = builder.unicode(false).size_limit(EXPRESSION_BYTES_MAX).build();
+            built.expect("a test compiles every expression")
+        })
+    }
 }
 
 /// Decides how the text around a hit changes its meaning.
@@ -97,7 +121,7 @@ impl Rules {
             for trigger in pattern.triggers() {
                 add(trigger, Meaning::Rule(rules.len()));
             }
-            rules.push(pattern.rule()?);
+            rules.push(pattern.rule());
         }
         for cue in context::CUES.split('|') {
             add(cue.to_owned(), Meaning::Cue);
@@ -189,7 +213,7 @@ impl Rule {
             return None;
         }
         let mut end = end;
-        if let Some(pattern) = &self.pattern {
+        if let Some(pattern) = self.pattern.as_ref().map(Expression::compiled) {
             let bytes = normal.text.as_bytes();
             let reach = bytes.len().min(start + PATTERN_BYTES_MAX);
             end = start + pattern.find(&bytes[start..reach])?.end();
@@ -231,9 +255,12 @@ fn build<S: AsRef<[u8]>>(
     needles: impl IntoIterator<Item = S>,
     name: &str,
 ) -> Result<AhoCorasick, LoadError> {
-    // The DFA takes about 2 MB, once per process, and halves the time of the pass.
+    // A DFA would take 6 MB more and 50 ms to build, and spare a scan 2 % of its time.
     let mut builder = AhoCorasick::builder();
-    builder.match_kind(MatchKind::Standard).kind(Some(AhoCorasickKind::DFA));
+    builder
+        .match_kind(MatchKind::Standard)
+        .kind(Some(AhoCorasickKind::ContiguousNFA))
+        .dense_depth(DENSE_DEPTH);
     let built = builder.build(needles);
     built.map_err(|error| LoadError::Rule { rule: name.to_owned(), reason: error.to_string() })
 }
@@ -257,13 +284,6 @@ fn bounded(
     (meanings, !hint && word(bytes.first()), !hint && !prefix && word(bytes.last()))
 }
 
-fn expression(pattern: &str) -> Result<Regex, LoadError> {
-    let source = format!("^(?:{})", table::unfolded(pattern));
-    let mut builder = RegexBuilder::new(&source);
-    let built = builder.unicode(false).size_limit(EXPRESSION_BYTES_MAX).build();
-    built.map_err(|error| LoadError::Rule { rule: pattern.to_owned(), reason: error.to_string() })
-}
-
 fn starts_word(text: &str, at: usize) -> bool {
     at == 0 || !text.as_bytes()[at - 1].is_ascii_alphanumeric()
 }
@@ -280,4 +300,19 @@ pub(super) fn rot13(text: &str) -> String {
         _ => c,
     };
     text.chars().map(turn).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Rules;
+
+    #[test]
+    fn every_expression_compiles_at_its_first_use() {
+        for expression in
+            Rules::compile().unwrap().rules.into_iter().filter_map(|rule| rule.pattern)
+        {
+            assert!(expression.compiled.get().is_none(), "{}", expression.source);
+            expression.compiled();
+        }
+    }
 }

@@ -6,20 +6,20 @@ use protocol::models::Source;
 use whatlang::Lang;
 
 use super::{
-    batch::Batches,
     detect::{Findings, detect},
-    engine::{Batch, Engine, EngineError},
-    features,
-    fusion::{self, Window},
-    model::{self, LOGIT_UNIT, Logits, OUTPUTS, Outputs, PADDING_ID, SMOOTHING},
+    engine::{Engine, EngineError},
+    features::{Features, PARTS_MAX},
+    fusion::{self, KINDS_FROM, Window},
+    model::{self, LOGIT_UNIT, Logits, Outputs},
     normal::Normal,
     rules::Rules,
     verdict::Verdict,
     windows::{sentences, windows},
 };
 
-/// Ids held at once. A request may bring 1,000 texts of 20,000 characters; they go through in groups.
-const GROUP_IDS_MAX: usize = 1 << 18;
+/// Bytes of the texts whose normal forms are held at once. A request may bring 1,000 texts of 20,000 characters; they go
+/// through in groups.
+const GROUP_BYTES_MAX: usize = 16 << 10;
 /// Log-odds that a text loses for each doubling of its windows, because each is a chance for a false alarm.
 const PER_DOUBLING: f32 = 0.25;
 /// Log-odds that a sentence loses, because its context may show that it is a quotation.
@@ -37,8 +37,8 @@ pub(super) fn examine(
     let mut group = Group::default();
     for (number, text) in (1..).zip(texts) {
         group.add(rules, text);
-        if group.ids.len() >= GROUP_IDS_MAX || number == texts.len() {
-            let outputs = group.outputs(engine, padded_tokens)?;
+        if group.bytes >= GROUP_BYTES_MAX || number == texts.len() {
+            let outputs = group.outputs(engine, padded_tokens, KINDS_FROM)?;
             let logits = outputs.iter().map(|outputs| model::logits(outputs, source));
             let logits: Option<Vec<Logits>> = logits.collect();
             let mut logits = logits.ok_or(EngineError::NotFinite)?.into_iter();
@@ -76,7 +76,8 @@ pub(super) fn judge(
     }
     let mut group = Group::default();
     group.add(rules, text);
-    let built_in = group.outputs(engine, padded_tokens).map_err(|error| error.to_string())?;
+    let built_in =
+        group.outputs(engine, padded_tokens, KINDS_FROM).map_err(|error| error.to_string())?;
     let prepared = group.texts.remove(0);
     let mut all = prepared.windows(logits.into_iter());
     let sentences = in_characters(text, sentences(text));
@@ -159,9 +160,8 @@ fn in_characters(text: &str, ranges: Vec<Range<usize>>) -> Vec<(u32, u32)> {
 #[derive(Default)]
 pub(super) struct Group<'t> {
     texts: Vec<Prepared<'t>>,
-    /// The ids of each window.
-    windows: Vec<Range<usize>>,
-    ids: Vec<i32>,
+    normals: Vec<Normal>,
+    bytes: usize,
 }
 
 impl<'t> Group<'t> {
@@ -173,11 +173,8 @@ impl<'t> Group<'t> {
         if sentences.len() > 1 {
             prepared.places.extend(in_characters(text, sentences));
         }
-        for &place in &prepared.places {
-            let start = self.ids.len();
-            self.ids.extend(features::ids(normal.part(place)));
-            self.windows.push(start..self.ids.len());
-        }
+        self.bytes += text.len().max(normal.text.len());
+        self.normals.push(normal);
         self.texts.push(prepared);
     }
 
@@ -186,32 +183,26 @@ impl<'t> Group<'t> {
         &self,
         engine: &dyn Engine,
         padded_tokens: usize,
+        kinds_from: f32,
     ) -> Result<Vec<Outputs>, EngineError> {
-        let lengths: Vec<usize> = self.windows.iter().map(Range::len).collect();
-        let mut all = vec![Outputs::default(); self.windows.len()];
-        let mut batch = Batch::default();
-        for members in Batches::plan(&lengths, padded_tokens).iter() {
-            self.fill(&mut batch, members);
-            for (member, logits) in members.iter().zip(engine.run(&batch)?.as_chunks::<OUTPUTS>().0)
-            {
-                all[*member] = logits.map(|logit| logit * LOGIT_UNIT);
-            }
+        let mut order = Vec::new();
+        let mut parts = Vec::new();
+        for (prepared, normal) in self.texts.iter().zip(&self.normals) {
+            let mut places = Vec::from_iter(prepared.places.iter().zip(order.len()..));
+            // Sorted by their middles, windows and sentences that overlap are neighbours and share their features.
+            places.sort_by_key(|((start, end), _)| start.midpoint(*end));
+            order.extend(places.iter().map(|&(_, row)| row));
+            parts.push(Vec::from_iter(places.iter().map(|&(&place, _)| normal.part(place))));
+        }
+        let mut features = self.normals.iter().zip(&parts).flat_map(|(normal, parts)| {
+            parts.chunks(PARTS_MAX).map(|parts| Features::of(&normal.text, parts))
+        });
+        let mut all = vec![Outputs::default(); order.len()];
+        for (row, logits) in
+            order.into_iter().zip(engine.run(&mut features, padded_tokens, kinds_from)?)
+        {
+            all[row] = logits.map(|logit| logit * LOGIT_UNIT);
         }
         Ok(all)
-    }
-
-    fn fill(&self, batch: &mut Batch, members: &[usize]) {
-        let longest = members.iter().map(|&member| self.windows[member].len()).max();
-        batch.rows = members.len();
-        batch.width = longest.unwrap_or(0).max(1);
-        batch.ids.clear();
-        batch.scales.clear();
-        for &member in members {
-            let window = &self.ids[self.windows[member].clone()];
-            batch.ids.extend(window);
-            let row_ends = (batch.scales.len() + 1) * batch.width;
-            batch.ids.resize(row_ends, PADDING_ID);
-            batch.scales.push(1.0 / ((window.len() + SMOOTHING) as f32).sqrt());
-        }
     }
 }

@@ -9,6 +9,7 @@ use super::evaluate::{EVALUATION, Report, parse};
 use super::*;
 
 mod cases;
+mod shared;
 
 static SCANNER: LazyLock<Scanner> = LazyLock::new(|| load(Options::default()));
 
@@ -111,7 +112,8 @@ fn windows_features_and_engine_give_the_logits_of_the_training() {
     {
         let mut group = scan::Group::default();
         group.add(&SCANNER.rules, &text);
-        let logits = group.outputs(SCANNER.engine.as_ref(), SCANNER.padded_tokens).unwrap();
+        let logits =
+            group.outputs(SCANNER.engine.as_ref(), SCANNER.padded_tokens, f32::MIN).unwrap();
         let units: Vec<_> = logits.iter().map(|row| row.map(|x| x / model::LOGIT_UNIT)).collect();
         assert_eq!(units, expected, "{text:?}");
     }

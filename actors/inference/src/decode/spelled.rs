@@ -74,10 +74,13 @@ fn dotted(token: &str) -> Option<String> {
 pub(crate) fn leetspeak(text: &str, one: u8) -> Option<String> {
     let mut bytes = text.as_bytes().to_vec();
     let mut changed = false;
-    for word in bytes.split_mut(|byte| *byte == b' ') {
-        let letters = word.iter().filter(|byte| byte.is_ascii_alphabetic()).count();
-        let signs = word.iter().filter(|byte| letter(**byte, one).is_some()).count();
-        if letters == 0 || signs == 0 || word.len() > TOKEN_BYTES_MAX {
+    let is_sign = |&byte: &u8| SIGNS[usize::from(byte)];
+    let mut end = 0;
+    while let Some(sign) = bytes[end..].iter().position(is_sign).map(|at| end + at) {
+        let start = text[..sign].rfind(' ').map_or(0, |blank| blank + 1);
+        end = text[sign..].find(' ').map_or(text.len(), |blank| sign + blank);
+        let word = &mut bytes[start..end];
+        if !word.iter().any(u8::is_ascii_alphabetic) || word.len() > TOKEN_BYTES_MAX {
             continue;
         }
         let last = word.len() - 1;
@@ -93,7 +96,18 @@ pub(crate) fn leetspeak(text: &str, one: u8) -> Option<String> {
     if changed { String::from_utf8(bytes).ok() } else { None }
 }
 
-fn letter(byte: u8, one: u8) -> Option<u8> {
+/// Whether a byte stands for a [`letter`].
+static SIGNS: [bool; 256] = {
+    let mut signs = [false; 256];
+    let mut byte = 0;
+    while byte < signs.len() {
+        signs[byte] = letter(byte as u8, b'i').is_some();
+        byte += 1;
+    }
+    signs
+};
+
+const fn letter(byte: u8, one: u8) -> Option<u8> {
     match byte {
         b'0' => Some(b'o'),
         b'1' => Some(one),

@@ -15,8 +15,11 @@ use ort::{
     value::TensorRef,
 };
 
-use super::{Batch, Engine, EngineError, shaped};
+use super::{Engine, EngineError};
 use crate::LoadError;
+use crate::batch::Batches;
+use crate::features::Features;
+use crate::model::{self, OUTPUTS, Outputs, PADDING_ID};
 
 pub(super) use graph::OpenGraph;
 
@@ -69,15 +72,62 @@ impl Engine for OrtEngine {
         &self.runtime.version
     }
 
-    fn run(&self, batch: &Batch) -> Result<Vec<f32>, EngineError> {
+    fn run(
+        &self,
+        features: &mut dyn Iterator<Item = Features>,
+        padded_tokens: usize,
+        _kinds_from: f32,
+    ) -> Result<Vec<Outputs>, EngineError> {
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
-        let logits = run(&mut session, batch)
-            .map_err(|error| EngineError::Run { engine: NAME, reason: error.to_string() })?;
-        shaped(NAME, batch.rows, logits)
+        let windows = Vec::from_iter(features.flat_map(|features| features.ids()));
+        let lengths = Vec::from_iter(windows.iter().map(Vec::len));
+        let mut all = vec![Outputs::default(); windows.len()];
+        let mut batch = Batch::default();
+        for members in Batches::plan(&lengths, padded_tokens).iter() {
+            batch.fill(&windows, members);
+            let logits = run(&mut session, &batch)
+                .map_err(|error| EngineError::Run { engine: NAME, reason: error.to_string() })?;
+            if logits.len() != batch.rows * OUTPUTS {
+                return Err(EngineError::Shape {
+                    engine: NAME,
+                    rows: batch.rows,
+                    found: logits.len(),
+                });
+            }
+            for (&member, &outputs) in members.iter().zip(logits.as_chunks().0) {
+                all[member] = outputs;
+            }
+        }
+        Ok(all)
     }
 
     fn slot(&self) -> Result<Box<dyn Engine>, LoadError> {
         Ok(Box::new(OrtEngine::open(self.runtime.clone(), self.model)?))
+    }
+}
+
+/// A padded batch: `rows` windows of `width` ids, row after row.
+#[derive(Debug, Default)]
+struct Batch {
+    rows: usize,
+    width: usize,
+    ids: Vec<i32>,
+    /// The factor for the sum of each row, which falls with the number of its ids.
+    scales: Vec<f32>,
+}
+
+impl Batch {
+    fn fill(&mut self, windows: &[Vec<i32>], members: &[usize]) {
+        let longest = members.iter().map(|&member| windows[member].len()).max();
+        self.rows = members.len();
+        self.width = longest.unwrap_or(0).max(1);
+        self.ids.clear();
+        self.scales.clear();
+        for &member in members {
+            self.ids.extend(&windows[member]);
+            self.scales.push(model::scale(windows[member].len()));
+            self.ids.resize(self.scales.len() * self.width, PADDING_ID);
+        }
     }
 }
 
@@ -154,8 +204,7 @@ mod tests {
     #[test]
     fn a_missing_library_names_every_path_searched() {
         let paths = [PathBuf::from("/nowhere/a.so"), PathBuf::from("/nowhere/b.so")];
-        let error =
-            OrtEngine::load(crate::model::BYTES, &paths).err().map(|error| error.to_string());
+        let error = OrtEngine::load(model::BYTES, &paths).err().map(|error| error.to_string());
         assert_eq!(
             error.as_deref(),
             Some("libonnxruntime was not found; searched: /nowhere/a.so, /nowhere/b.so")

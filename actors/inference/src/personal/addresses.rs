@@ -9,6 +9,7 @@ use super::{labels::is_one_of, text::Text};
 
 /// Bytes of the longest address, with a port or a punctuation mark after it.
 const BYTES_MAX: usize = 52;
+const GROUP_BYTES_MAX: usize = 4;
 /// Words after which four numbers with dots are no address.
 const NUMBERINGS: &str = "version|ver|v|release|build|firmware|section|chapter|clause|oid";
 /// Words after which even four small numbers are an address.
@@ -30,8 +31,10 @@ pub(super) fn find(text: Text<'_>, scope: Scope) -> impl Iterator<Item = Range<u
     let mut at = 0;
     std::iter::from_fn(move || {
         while at < text.bytes.len() {
-            let start = at;
-            at += 1;
+            // An address has its first dot or colon right after its first group, so most words need no look.
+            let sign = text.bytes[at..].iter().position(|byte| matches!(byte, b'.' | b':'))?;
+            let start = at + sign.saturating_sub(GROUP_BYTES_MAX);
+            at = start + 1;
             let can_begin = (text.bytes[start].is_ascii_hexdigit() || text.has(start, "::"))
                 && text.begins_word(start)
                 && !b"._$".contains(&text.byte_before(start));

@@ -9,11 +9,8 @@ mod talk;
 mod theft;
 mod training;
 
-use super::{PhraseKind, Rule, expression};
-use crate::{
-    LoadError,
-    verdict::{Class, Severity},
-};
+use super::{Expression, PhraseKind, Rule};
+use crate::verdict::{Class, Severity};
 
 /// A pattern before it is compiled.
 pub(super) struct Pattern {
@@ -32,10 +29,10 @@ impl Pattern {
         unfolded(self.triggers).split('|').map(str::to_owned).collect()
     }
 
-    pub(super) fn rule(&self) -> Result<Rule, LoadError> {
+    pub(super) fn rule(&self) -> Rule {
         let Pattern { class, severity, detail, kind, line, .. } = *self;
-        let pattern = Some(expression(self.expression)?);
-        Ok(Rule { class, severity, detail, kind, line, pattern })
+        let pattern = Some(Expression::new(self.expression));
+        Rule { class, severity, detail, kind, line, pattern }
     }
 }
 
