@@ -9,6 +9,7 @@ use client::cluster::{ClusterView, ShardView};
 use client::keys::NewKey;
 use client::{Client, new_idempotency_key};
 use serde_json::json;
+use tests::inline::{too_long, wait_packed};
 use tests::raw::Request;
 use tests::{Cluster, Options, Probe, until};
 
@@ -18,6 +19,7 @@ use crate::scan_jobs::follow;
 use crate::stage::{account, call, on_three_nodes, operator, same, text};
 
 mod full_disks;
+mod inline;
 mod scrub;
 
 /// Log message of a node that has tried to fetch missing blobs several times.
@@ -35,7 +37,7 @@ async fn a_replica_waits_for_the_blobs_of_its_jobs() -> Result<()> {
     let shard = index.split(':').next().unwrap_or_default().to_owned();
     let play = Play::begin(&mut cluster, &shard).await?;
 
-    let content = "what only this job says";
+    let content = too_long("what only this job says");
     let body = json!({"type": "scan", "documents": [{"id": "a", "content": content}]});
     let key = cluster.tenant()?.api_key.clone();
     call(&cluster, 0, &key, "POST", "/v1/jobs", Some(&body)).await?.ok(202)?;
@@ -55,7 +57,10 @@ async fn a_voter_of_the_map_waits_for_the_parts_of_models() -> Result<()> {
 
 #[tier::faults]
 async fn unreferenced_blobs_are_deleted_from_every_disk() {
-    on_three_nodes(Options::default().set("storage.blob_gc_interval_s=2"), async |cluster| {
+    let options = Options::default()
+        .set("storage.blob_gc_interval_s=2")
+        .set("storage.checkpoint_interval_s=1");
+    on_three_nodes(options, async |cluster| {
         let home = account(cluster, "few", json!({"overrides": {"per_month": 3}})).await?;
         let submit = |content: &str| {
             let documents = ["a", "b"].map(|id| json!({"id": id, "content": content}));
@@ -72,9 +77,8 @@ async fn unreferenced_blobs_are_deleted_from_every_disk() {
         let stored =
             call(cluster, 1, &home.key, "POST", "/v1/documents", document.as_ref()).await?;
         let document = format!("/v1/documents/{}", text(&stored.ok(201)?, "id")?);
-        let mut copies =
-            (0..cluster.len()).map(|i| holds(&cluster.data(i).join("blobs"), vain.as_bytes()));
-        ensure!(copies.any(|is_there| is_there), "it was never stored");
+        cluster.wait_checkpoints().await?;
+        wait_packed(&cluster.data(0), vain).await?;
         call(cluster, 1, &home.key, "DELETE", &document, None).await?.ok(200)?;
         // The documents of the only task, and their results.
         keep(cluster, 2).await?;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use tests::inline::{is_in_log, wait_packed};
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
@@ -13,6 +14,7 @@ use crate::stage::{Account, account, call, on_three_nodes, same};
 const KEEP_ENTRIES: usize = 20;
 const WITHIN: Duration = Duration::from_secs(30);
 const ONCE: &str = "the-first-of-all";
+const MISSED: &str = "This text travels in an entry that is purged.";
 const NONE: Option<usize> = None;
 
 #[tier::faults]
@@ -28,6 +30,12 @@ async fn purged_log_entries_are_still_in_the_state() {
         let away = (0..cluster.len()).find(|node| !is_owner(cluster, *node, &first));
         let away = away.context("every node owns it")?;
         cluster.kill(away).await?;
+        let document = json!({"text": MISSED});
+        let live = (away + 1) % cluster.len();
+        call(cluster, live, &account.key, "POST", "/v1/documents", Some(&document))
+            .await?
+            .ok(201)?;
+        same("in a log", is_in_log(&cluster.data(live), MISSED), true)?;
         let made = purge_the_log(cluster, away, &account, &shard).await.context("the purge")?;
 
         cluster.restart(away).await.context("the restart")?;
@@ -38,6 +46,7 @@ async fn purged_log_entries_are_still_in_the_state() {
         .context("the state does not come by itself")?;
         cluster.digests().await.context("digests with the node that was away")?;
         is_known(cluster, NONE, &account, &first, made).await.context("beside the others")?;
+        wait_packed(&cluster.data(away), MISSED).await?;
 
         // Without the owner, only the node that was stopped and one other node are left.
         let owner = (0..cluster.len()).find(|node| is_owner(cluster, *node, &first));

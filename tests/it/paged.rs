@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use tests::inline::too_long;
 use tests::raw::Request;
 use tests::tree::root;
 use tests::{Cluster, Options, free_ports};
 
 use crate::backup::skep::against;
-use crate::backup::submit;
 use crate::stage::{call, eventually, on_nodes, on_shared_nodes, same, unlimited_account};
 
 mod backups;
@@ -159,8 +159,11 @@ async fn a_restart_is_no_fault_and_a_wrong_peer_address_is_one() {
             same("the address", moved.map(|node| &node.peer), Some(&nowhere))
         })
         .await?;
-        // The others may have connected before they learned the address. Blobs need a new connection.
-        eventually("a job", WITHIN, async || submit(cluster, 1).await).await?;
+        // The others may have connected before they learned the address. Large blobs need a new connection.
+        let job = json!({"type": "scan", "documents": [{"id": "a", "content": too_long("a")}]});
+        let key = &cluster.tenant()?.api_key;
+        let submit = async || call(cluster, 0, key, "POST", "/v1/jobs", Some(&job)).await?.ok(202);
+        eventually("a job", WITHIN, submit).await?;
         let words = format!("it cannot reach these running nodes: {name}");
         is_reported(cluster, 0, "unreachable", &words).await
     })

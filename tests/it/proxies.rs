@@ -221,7 +221,8 @@ async fn events_come_through_a_proxy_at_once_and_end() {
 #[tier::programs]
 async fn results_come_through_a_proxy_whole_or_as_an_error() {
     // The slower the documents, the smaller the tasks.
-    let options = Options::default().set("inference.delay_ms=10");
+    let options =
+        Options::default().set("inference.delay_ms=10").set("storage.checkpoint_interval_s=1");
     on_three_nodes(options, async |cluster| {
         let Some(nginx) = Proxy::nginx(&cluster.url(0)).await.context("nginx")? else {
             skipped("results through a proxy that speaks HTTP/1.0", "nginx is not installed");
@@ -246,6 +247,7 @@ async fn results_come_through_a_proxy_whole_or_as_an_error() {
         let refused = results(&format!("{NDJSON};q=0")).await?.ok(200)?;
         same("a list", refused["object"].as_str(), Some("list"))?;
 
+        cluster.wait_checkpoints().await?;
         // Damages the result of the last task on every node, so that the response starts with good results.
         let last = format!("\"doc_id\":\"doc-{}\"", DOCUMENTS - 1);
         for i in 0..cluster.len() {

@@ -289,7 +289,10 @@ async fn a_standby_takes_over_from_a_lost_region_which_returns_and_serves_again(
             same("plan", admin.plan_of_placement().await?.changes.len(), 0)
         })
         .await?;
-        let mut stored = Vec::new();
+        // The standby fetches this text, and gets the short ones with the log.
+        let long = tests::inline::too_long("Long");
+        let id = client.create_document(&NewDocument::of(long.as_str())).await?.body.id;
+        let mut stored = vec![(id, long.as_str())];
         let mut store = async |text: &'static str| {
             stored.push((client.create_document(&NewDocument::of(text)).await?.body.id, text));
             anyhow::Ok(std::time::Instant::now())

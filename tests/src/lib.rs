@@ -19,6 +19,7 @@ pub mod disk;
 pub mod disks;
 pub mod events;
 pub mod host;
+pub mod inline;
 pub mod raw;
 pub mod residency;
 pub mod routes;
@@ -324,6 +325,15 @@ impl Cluster {
     /// Waits until all nodes are ready and every Raft group has its voters.
     pub async fn wait_whole(&self) -> Result<()> {
         Ok(self.inner.wait_formed(READY_WITHIN).await?)
+    }
+
+    /// Waits until every node has all writes in its checkpoints, see [`inline::wait_checkpoints`].
+    pub async fn wait_checkpoints(&self) -> Result<()> {
+        self.digests().await?;
+        for i in 0..self.len() {
+            inline::wait_checkpoints(&self.admin(i)?).await?;
+        }
+        Ok(())
     }
 
     /// Returns the digest of every Raft group. Fails if live replicas of a group have different digests.

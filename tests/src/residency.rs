@@ -13,9 +13,10 @@ use client::{Client, Credential, new_idempotency_key};
 use serde_json::json;
 
 use crate::raw::Request;
-use crate::{Probe, corpus, until};
+use crate::{Probe, corpus, inline, until};
 
 const JOB_WITHIN: Duration = Duration::from_secs(120);
+const TEXT: &str = "The queen lays the eggs.";
 const UPLOAD_BYTES: usize = 8 << 20;
 /// The stores that hold nothing but the content of tenants, and of models.
 const STORES: [&str; 4] = ["blobs", "index", "cache", "uploads"];
@@ -50,6 +51,7 @@ impl Outsider<'_> {
         let routes = self.call_every_route().await?;
         let now = STORES.map(|store| size(&self.data.join(store)));
         ensure!(now == stores, "{STORES:?} grew from {stores:?} to {now:?} bytes");
+        ensure!(!inline::is_in_log(self.data, TEXT), "the log has a text of the tenant");
         let grown = size(self.data).saturating_sub(all);
         ensure!(grown < UPLOAD_BYTES as u64 * 3 / 4, "the directory grew by {grown} bytes");
         let now = self.work().await?;
@@ -60,7 +62,7 @@ impl Outsider<'_> {
     async fn use_features(&self, client: &Client) -> Result<()> {
         let samples = corpus::documents(&corpus::samples(53, 300, 10));
         let mut feed = client.follow_feed(FeedFilter::default(), 0);
-        let stored = client.create_document(&NewDocument::of("The queen lays the eggs.")).await?;
+        let stored = client.create_document(&NewDocument::of(TEXT)).await?;
         feed.next().await?;
         for query in ["/v1/search", "/v1/answers"] {
             let body = if query == "/v1/search" {

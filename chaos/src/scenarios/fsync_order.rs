@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use client::documents::NewDocument;
 use client::keys::NewKey;
 use rustix::process::{Pid, Signal, kill_process};
 use tests::disk;
@@ -100,15 +101,19 @@ async fn play(live: &Live, nodes: usize, summary: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// Sends one write after the other, through all nodes in turn.
+/// Sends one write after the other, through all nodes in turn. Every second marker is a text that travels in the log.
 async fn write(live: &Live, nodes: usize) -> Result<Vec<Ack>> {
     let mut acks = Vec::new();
     for i in 0..WRITES {
         let marker = format!("fsync-marker-{i:05}");
         let key = NewKey { name: marker.clone(), ..NewKey::default() };
         let client = live.cluster.tenant_of(i % nodes)?;
-        let answer = client.create_key(&key, &client::new_idempotency_key()).await?;
-        let index = answer.meta.index.context("a write without Skep-Index")?;
+        let meta = if i.is_multiple_of(2) {
+            client.create_key(&key, &client::new_idempotency_key()).await?.meta
+        } else {
+            client.create_document(&NewDocument::of(marker.as_str())).await?.meta
+        };
+        let index = meta.index.context("a write without Skep-Index")?;
         acks.push(Ack { marker, index });
     }
     Ok(acks)

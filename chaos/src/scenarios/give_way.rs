@@ -217,8 +217,8 @@ impl Stage<'_> {
         for &node in nodes {
             try_join_all(self.visitors.writers.iter().map(async |visitor| {
                 let word = client::new_idempotency_key();
-                let documents =
-                    ["first", "second"].map(|it| json!({"text": format!("{it} {word}")}));
+                let texts = [format!("first {word}"), tests::inline::too_long(&word)];
+                let documents = texts.map(|text| json!({"text": text}));
                 let batch =
                     Call::post("/v1/documents/batch").json(&json!({"documents": documents}))?;
                 let place = |call| format!("{call} on shard {} at node {node}", visitor.shard());

@@ -32,6 +32,8 @@ const DISK_BYTES_MAX: u64 = 2 << 30;
 const AUDIT_BYTES: u64 = 4 << 10;
 /// Bytes that a write of the second tenant may add to the blobs of a node.
 const NEIGHBOUR_BYTES: u64 = 256;
+/// Bytes of its small texts that may still be on their way from the log to the packs when the next route begins.
+const LATE_BYTES: u64 = 512;
 /// Bytes of an erasure's certificate and its draft.
 const CERTIFICATE_BYTES: u64 = 8 << 10;
 /// The log and the checkpoints grow in steps.
@@ -227,7 +229,7 @@ impl Game<'_> {
             let grown = zip(self.new_blob_bytes().await?, stored).map(|(now, then)| now - then);
             let stored = grown.fold(0.0, f64::max) as u64;
             let of_neighbour = NEIGHBOUR_BYTES * (seen.times.len() as u64 + 1);
-            let allowed = of_neighbour + CERTIFICATE_BYTES * erasures;
+            let allowed = of_neighbour + LATE_BYTES + CERTIFICATE_BYTES * erasures;
             if phase != Phase::WithinPlan && (fetched > 0 || stored > allowed) {
                 self.broken.push(format!("{name}: {fetched} fetches, {stored} bytes of blobs"));
             }

@@ -15,6 +15,8 @@ use crate::live::Live;
 use crate::pager::{Page, Pager};
 use crate::workloads::Writers;
 
+mod steps;
+
 const NODES: usize = 3;
 
 /// Each round cuts one node, then all. In the second round the nodes stay off until their alerts fire.
@@ -24,6 +26,7 @@ pub(crate) async fn run(run: &Run, rounds: u32) -> Result<()> {
         run.report.summary(&format!("SKIPPED: power-cut: {error:#}"));
         return Ok(());
     }
+    Box::pin(steps::run(run)).await?;
     let mount = |cluster: &mut Cluster| {
         (0..NODES).map(|node| LoopDisk::create(&cluster.data(node))).collect::<Result<Vec<_>>>()
     };

@@ -187,7 +187,11 @@ impl Writer {
                 Call::post("/v1/scan").json(&json!({ "docs": self.documents(*count) }))
             }
             Write::Submit(count) => {
-                let documents = self.documents(*count);
+                let mut documents = self.documents(*count);
+                // The input of the largest jobs is stored before their entry.
+                if let Some(fifth) = documents.get_mut(4) {
+                    fifth["content"] = tests::inline::too_long("A long note").into();
+                }
                 Call::post("/v1/jobs").json(&json!({ "type": "scan", "documents": documents }))
             }
         }

@@ -130,6 +130,7 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     let mut old = Cluster::start(1, options(to.path())).await?;
     let lost = store(&old, TEXT).await?;
     let kept = store(&old, "The rent of flat 3 is due weekly.").await?;
+    old.wait_checkpoints().await?;
     old.stop(0).await?;
     same("damaged blobs", flip_bit_in_blobs(&old.data(0), "flat 2")?, 1)?;
     old.restart(0).await?;

@@ -15,7 +15,7 @@ const WITHIN: Duration = Duration::from_secs(60);
 const TEXT: &str = "The rent of the second flat is due monthly.";
 
 fn options() -> Options {
-    Options::default().set("storage.blob_scrub_interval_s=1")
+    Options::default().set("storage.blob_scrub_interval_s=1").set("storage.checkpoint_interval_s=1")
 }
 
 #[tier::faults]
@@ -87,6 +87,8 @@ async fn store(cluster: &Cluster) -> Result<String> {
     for i in 0..NODES {
         eventually("a copy", WITHIN, async || same("copied", has_text(cluster, i), true)).await?;
     }
+    // Otherwise a start would heal the text from the log.
+    cluster.wait_checkpoints().await?;
     text(&made, "id")
 }
 

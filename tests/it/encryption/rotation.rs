@@ -52,6 +52,9 @@ async fn a_rotation_ends_and_loses_nothing_although_a_node_dies_at_each_step() {
         let admin = cluster.admins()?;
         let written = Written::default();
         super::send(cluster, &tenant.key, "POST /v1/documents", json!({"text": "Old."})).await?;
+        for i in 0..3 {
+            tests::inline::wait_packed(&cluster.data(i), "Old.").await?;
+        }
         let first: Vec<_> = (0..3).map(|i| disk::keys(&cluster.data(i)).newest()).collect();
         cluster.kill(2).await?;
         admin.rotate_keys(Some(&tenant.id), &new_idempotency_key()).await?;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use tests::inline::too_long;
 use tests::{Options, damage, disk};
 
 use super::send;
@@ -52,7 +53,9 @@ fn change_entry(data: &Path, shard: u32) -> Result<()> {
 async fn exchanged_blobs_and_a_changed_entry_are_healed_and_never_served() {
     on_three_nodes(Options::default(), async |cluster| {
         let key = &cluster.tenant()?.api_key.clone();
-        let texts = ["Pay 100 euros.", "Pay 900 euros."];
+        // The log would heal short texts before a read.
+        let long = ["Pay 100 euros.", "Pay 900 euros."].map(too_long);
+        let texts = long.each_ref().map(String::as_str);
         let mut targets = Vec::new();
         for content in texts {
             let stored = send(cluster, key, "POST /v1/documents", json!({"text": content})).await?;

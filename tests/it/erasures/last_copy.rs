@@ -33,6 +33,9 @@ async fn an_erasure_deletes_no_last_copy_of_other_content() {
             send(cluster, 0, "POST", "/v1/documents", json!({"text": "Erase me."})).await?;
         let tenant = format!("/v1/tenants/{}", cluster.tenant()?.id);
         let shard = operator(cluster, 0, "GET", &tenant, None).await?.ok(200)?["shard"].to_string();
+        // The log brings small results back, but no upload.
+        let files = [("kept.txt", b"Keep the marzipan.".to_vec())];
+        let upload = crate::uploads::upload(&cluster.client(0)?, &files).await?;
         let job = submit(cluster, 1).await?;
         job_ends(cluster, &job).await?;
         let before = results(cluster, 0, &job).await?;
@@ -41,6 +44,7 @@ async fn an_erasure_deletes_no_last_copy_of_other_content() {
         let lost = cluster.index_of(&name).context("no node")?;
         // Every replica has the blobs of what it has applied.
         eventually("the blobs on that node", WITHIN, async || cluster.digests().await).await?;
+        tests::inline::wait_packed(&cluster.data(lost), "marzipan").await?;
 
         cluster.kill_all().await?;
         for node in (0..4).filter(|&node| node != lost) {
@@ -67,6 +71,11 @@ async fn an_erasure_deletes_no_last_copy_of_other_content() {
         })
         .await?;
         cluster.kill(lost).await?;
+        let file = json!({"file_id": upload.upload_urls[0].file_id});
+        let page = eventually("the upload", WITHIN, async || {
+            call(cluster, 0, &key, "POST", "/v1/extract", Some(&file)).await?.ok(200)
+        });
+        same("the text of the upload", page.await?.to_string().contains("marzipan"), true)?;
         let after = eventually("the results", WITHIN, async || results(cluster, 0, &job).await);
         same("the results of another job", after.await?, before)
     })

@@ -2,11 +2,15 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use tests::inline::is_in_log;
 use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::shares::{WAIT, rows, send, send_as};
 use crate::stage::{Account, account, eventually, operator, same, shared_nodes, text};
+
+/// The content of refused writes.
+pub(super) const REFUSED: &str = "written in vain";
 
 pub(super) async fn limited(cluster: &Cluster, overrides: Value) -> Result<Account> {
     account(cluster, "limited", json!({"overrides": overrides})).await
@@ -42,15 +46,15 @@ async fn refused_writes_store_nothing() -> Result<()> {
     let stored = send_as(&cluster, &key, "POST /v1/documents", json!({"text": long})).await?;
     let id = text(&stored.ok(201)?, "id")?;
     let before = packed(&cluster)?;
-    let change = json!({"range": {"start": 0, "end": 0}, "replacement": "x"});
-    let job = json!({"type": "scan", "documents": [{"id": "a", "content": "new"}]});
+    let change = json!({"range": {"start": 0, "end": 0}, "replacement": REFUSED});
+    let job = json!({"type": "scan", "documents": [{"id": "a", "content": REFUSED}]});
     for (path, body) in [
         ("/v1/documents/redline", json!({"documents": [{"id": id, "changes": [change]}]})),
-        ("/v1/documents", json!({"text": "short"})),
+        ("/v1/documents", json!({"text": REFUSED})),
         ("/v1/documents", json!({"text": format!("{long}b")})),
         ("/v1/jobs", job.clone()),
         ("/v1/schedules", json!({"every_s": 60, "job": job})),
-        ("/anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": "anno"}]})),
+        ("/anno/v1/semantic/index", json!({"documents": [{"id": "a", "text": REFUSED}]})),
     ] {
         let line = format!("POST {path}");
         send_as(&cluster, &key, &line, body.clone()).await?.problem(429, "quota_exceeded")?;
@@ -62,6 +66,7 @@ async fn refused_writes_store_nothing() -> Result<()> {
     once(&cluster, &key, "/apfa/generate-advice/async", &advice)
         .await?
         .problem(402, "plan_limit")?;
+    same("in the log", is_in_log(&cluster.data(0), REFUSED), false)?;
     same("bytes of blobs", packed(&cluster)?, before)
 }
 
@@ -285,5 +290,7 @@ async fn a_refused_redline_of_unknown_documents_stores_no_result() -> Result<()>
     let before = packed(&cluster)?;
     let refused = send_as(&cluster, &tenant.key, "POST /v1/documents/redline", body).await?;
     refused.problem(402, "plan_limit")?;
+    let in_result = json!(protocol::id::DocumentId(50).to_string()).to_string();
+    same("in the log", is_in_log(&cluster.data(0), &in_result), false)?;
     same("bytes in packs", packed(&cluster)?, before)
 }

@@ -2,9 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use tests::inline::is_in_log;
 use tests::{Cluster, Options};
 
-use super::admission::{announce, limited, packed, put};
+use super::admission::{REFUSED, announce, limited, packed, put};
 use crate::shares::{WAIT, rows, send_as};
 use crate::stage::{
     Account, eventually, on_three_nodes, operator, restart_owner, same, shared_nodes, text,
@@ -71,8 +72,10 @@ async fn a_new_limit_counts_what_the_tenant_has_stored_before() -> Result<()> {
     eventually("the count", WAIT, async || same("used", used(&cluster, &late.key).await?, wanted))
         .await?;
     let before = packed(&cluster)?;
-    let refused = send_as(&cluster, &late.key, "POST /v1/documents", json!({"text": "x"})).await?;
+    let refused =
+        send_as(&cluster, &late.key, "POST /v1/documents", json!({"text": REFUSED})).await?;
     refused.problem(402, "plan_limit")?;
+    same("in the log", is_in_log(&cluster.data(0), REFUSED), false)?;
     same("bytes of blobs", packed(&cluster)?, before)
 }
 

@@ -12,15 +12,18 @@ use crate::stage::{operator, same, shared_nodes, text};
 #[tier::faults]
 async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_new_one()
 -> Result<()> {
-    let mut cluster = Cluster::start(1, Options::default()).await?;
+    let mut cluster =
+        Cluster::start(1, Options::default().set("storage.checkpoint_interval_s=1")).await?;
     let no_text =
         store(&cluster, json!({"text": "The rent of Walnut House is due weekly."})).await?;
     let no_metadata =
         store(&cluster, json!({"text": "No rent.", "metadata": {"tree": "Walnut"}})).await?;
     let whole = store(&cluster, json!({"text": "The rent of Oak House is due monthly."})).await?;
+    cluster.wait_checkpoints().await?;
     // Later blobs keep the damage from looking like a torn end of the pack.
     store(&cluster, json!({"text": "last"})).await?;
     send(&cluster, "GET /v1/indexes", Value::Null).await?.ok(200)?;
+    cluster.wait_checkpoints().await?;
     for keeps_index in [true, false] {
         cluster.stop(0).await?;
         flip_bit_in_blobs(&cluster.data(0), "Walnut")?;

@@ -10,6 +10,7 @@ use launch::{Probe, until};
 use tokio::task::JoinSet;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const LONG_EVERY: usize = 8;
 
 /// An acknowledged write.
 #[derive(Debug)]
@@ -63,8 +64,12 @@ impl Load {
 
 async fn write(client: Client, pace: Duration, acks: Arc<Mutex<Vec<Ack>>>) {
     loop {
-        // Each text is new, so that each write has a blob of its own.
-        if let Ok(stored) = client.create_document(&NewDocument::of(new_idempotency_key())).await {
+        // Each text is new, so that each write has a blob of its own. The standby must fetch the long ones.
+        let mut text = new_idempotency_key();
+        if locked(&acks).len().is_multiple_of(LONG_EVERY) {
+            text = tests::inline::too_long(&text);
+        }
+        if let Ok(stored) = client.create_document(&NewDocument::of(text)).await {
             let owner = stored.meta.owner.unwrap_or_default();
             locked(&acks).push(Ack { id: stored.body.id, owner, at: Instant::now() });
         }
