@@ -113,7 +113,7 @@ pub struct Indexes {
     writer: tokio::sync::Mutex<()>,
     /// Held exclusively during a removal, and shared while the index of a tenant is opened.
     files: tokio::sync::RwLock<()>,
-    /// Bytes that were indexed since the last commit of all tenants began.
+    /// Bytes that were indexed since the last commit of all tenants began, and those that it deferred.
     recent_bytes: AtomicUsize,
     backlogs: Backlogs,
     histories: Mutex<histories::Histories>,
@@ -197,7 +197,7 @@ impl Indexes {
                 if is_sweep {
                     self.remove_departed().await?;
                 }
-                self.commit_all().await?;
+                self.commit_due().await?;
                 self.update_histories().await
             };
             if let Err(error) = done.await {

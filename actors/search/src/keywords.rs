@@ -48,24 +48,38 @@ impl Keyword {
 /// The words of a passage that have one of the [`Keyword::terms`].
 #[must_use]
 pub fn marks(passage: &str, terms: &[String]) -> Vec<Range<usize>> {
+    marks_with(passage, terms, None)
+}
+
+/// The same for the only passage of a text, which is English unless it tells another language.
+#[must_use]
+pub fn marks_in_whole(text: &str, terms: &[String]) -> Vec<Range<usize>> {
+    marks_with(text, terms, Some(Language::default()))
+}
+
+fn marks_with(passage: &str, terms: &[String], assumed: Option<Language>) -> Vec<Range<usize>> {
     if terms.is_empty() {
         return Vec::new();
     }
     let mut languages = Vec::new();
     if terms.iter().any(|term| term.starts_with(MARK)) {
         // A passage that does not tell its language was indexed in that of its neighbour.
-        let own = Language::of(passage);
+        let own = Language::of(passage).or(assumed);
         for language in Language::others().filter(|&it| own.is_none_or(|own| own == it)) {
             let mark = language.mark();
             let stems = Vec::from_iter(terms.iter().filter_map(|term| term.strip_prefix(&mark)));
-            languages.push((language, stems));
+            languages.extend((!stems.is_empty()).then_some((language, stems)));
         }
     }
     let prefixes = Vec::from_iter(terms.iter().filter_map(|term| term.strip_suffix(ANY_ENDING)));
+    let mut begins_term = [false; 256];
+    for first in terms.iter().filter_map(|term| term.bytes().next()) {
+        begins_term[usize::from(first)] = true;
+    }
     let is_marked = |word: &str| {
         // An English stem keeps the first letter, which spares most words the stemmer.
         let first = word.as_bytes()[0].to_ascii_lowercase();
-        if !first.is_ascii() || terms.iter().any(|term| term.as_bytes().first() == Some(&first)) {
+        if !first.is_ascii() || begins_term[usize::from(first)] {
             let folded = fold(word);
             let has_prefix =
                 || prefixes.iter().any(|prefix| unaccented(&folded).starts_with(prefix));
@@ -79,4 +93,19 @@ pub fn marks(passage: &str, terms: &[String]) -> Vec<Range<usize>> {
         })
     };
     words(passage).filter(|word| is_marked(&passage[word.clone()])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_whole_text_is_marked_in_the_language_that_it_tells() {
+        let terms = Vec::from_iter(Language::others().filter_map(|it| it.term("Kind")));
+        assert_eq!(marks("Kindern", &terms).len(), 1);
+        assert_eq!(
+            ["mit den Kindern", "Kindern"].map(|it| marks_in_whole(it, &terms).len()),
+            [1, 0]
+        );
+    }
 }

@@ -99,8 +99,8 @@ pub fn sentences(text: &str) -> impl Iterator<Item = Range<usize>> {
 
 fn sentence_bytes(text: &str) -> usize {
     let window = &text[..text.floor_char_boundary(PASSAGE_BYTES_MAX)];
-    for (at, sign) in window.match_indices(['.', '!', '?', '\n', '。', '！', '？', '؟', '।'])
-    {
+    let may_end = |sign| matches!(sign, '.' | '!' | '?' | '\n' | '。' | '！' | '？' | '؟' | '।');
+    for (at, sign) in window.match_indices(may_end) {
         let (before, after) = (&window[..at], &window[at + sign.len()..]);
         if sign == "\n" {
             if ends_with_line(before, after) {

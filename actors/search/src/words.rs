@@ -11,9 +11,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
+mod endings;
+
 /// Only so much of a word is compared, because tantivy drops terms of 64 KiB.
 const WORD_BYTES_MAX: usize = 4_096;
-/// Bounds of the stems that a thread remembers, which take about 200 kB.
+/// Bounds of the stems that a thread remembers beyond those of [`endings`], which take about 200 kB.
 const REMEMBERED_MAX: usize = 1_792;
 const REMEMBERED_BYTES_MAX: usize = 24;
 
@@ -31,6 +33,14 @@ static STOP_WORDS: LazyLock<FxHashSet<&str>> = LazyLock::new(|| {
 pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     std::iter::from_fn(move || {
+        // Most words are ASCII, and end before an ASCII sign.
+        let bytes = text.as_bytes();
+        end += bytes[end..].iter().position(|&byte| is_plain(byte) || !byte.is_ascii())?;
+        let plain = bytes[end..].iter().take_while(|&&byte| is_plain(byte)).count();
+        if bytes.get(end + plain).is_none_or(u8::is_ascii) {
+            end += plain;
+            return Some(end - plain..end);
+        }
         let begins = |&(_, next): &(usize, char)| next.is_alphanumeric() || is_emoji(next);
         let (skipped, first) = text[end..].char_indices().find(begins)?;
         let start = end + skipped;
@@ -52,6 +62,11 @@ pub fn words(text: &str) -> impl Iterator<Item = Range<usize>> {
             end += next.len_utf8();
         }
     })
+}
+
+/// Whether a byte is an ASCII letter or digit, without branches.
+fn is_plain(byte: u8) -> bool {
+    ((byte | 0x20).wrapping_sub(b'a') < 26) | (byte.wrapping_sub(b'0') < 10)
 }
 
 /// Whether a raised digit after the beginning of a word marks a footnote or an exponent. In a unit such as `cm²` it
@@ -105,6 +120,21 @@ pub fn stems(text: &str) -> impl Iterator<Item = String> {
 /// The stem of a folded word, without accents; `None` for a stop word. Its script chooses the language, and Latin
 /// letters count as English.
 pub(crate) fn stem(word: &str) -> Option<String> {
+    let mut stem = String::new();
+    push_stem(word, &mut stem).then_some(stem)
+}
+
+/// Appends the [`stem`] of a folded word, and returns whether it has one.
+pub(crate) fn push_stem(word: &str, terms: &mut String) -> bool {
+    let Some([root, ending]) = endings::stem(word) else {
+        return remembered_stem(word).inspect(|stem| terms.push_str(stem)).is_some();
+    };
+    terms.push_str(root);
+    terms.extend(ending.chars().next());
+    !root.is_empty()
+}
+
+fn remembered_stem(word: &str) -> Option<String> {
     thread_local! {
         static REMEMBERED: RefCell<FxHashMap<String, String>> = RefCell::default();
     }

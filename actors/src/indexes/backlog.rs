@@ -127,7 +127,11 @@ impl Indexes {
 
     async fn index_while_due(self: Arc<Self>, tenant: TenantId) {
         while let Some((group, unread)) = self.backlogs.take_due(tenant) {
-            if let Err(error) = self.catch_up(&group, tenant).await {
+            let indexed = match self.catch_up(&group, tenant).await {
+                Ok(corpus) => self.commit_caught_up(&corpus).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = indexed {
                 debug!(%tenant, %error, "documents not indexed yet");
             }
             // Also after a failure: an index that cannot be written must not stop the writers.

@@ -21,6 +21,7 @@ use search::{Key, Keys};
 use tokio::sync::{Mutex, RwLock};
 
 use super::IndexError;
+use super::commit::Activity;
 
 /// Follows the tenant in the name of its fields in the store.
 pub(super) const FIELDS_SUFFIX: &str = "-fields";
@@ -50,6 +51,7 @@ pub(super) struct Corpus {
     pub(super) uncommitted_bytes: AtomicUsize,
     /// Held from the beginning of a commit until the state has forgotten the committed changes.
     pub(super) commit_turn: Arc<Mutex<()>>,
+    pub(super) activity: std::sync::Mutex<Activity>,
 }
 
 /// The text index, the vector indexes, and the mapping between their keys and the documents.
@@ -65,7 +67,7 @@ pub(super) struct State {
     /// Documents that are left out, because no replica has their text or metadata.
     pub(super) lost: BTreeSet<DocumentId>,
     pub(super) keys: HashMap<DocumentId, Key>,
-    pub(super) entries: HashMap<Key, Entry>,
+    pub(super) entries: FxHashMap<Key, Entry>,
     /// The [`readers`] of the restricted entries. They change in one step with the text, so a search never finds an old
     /// text under a wider access.
     pub(super) restricted: HashMap<Key, Box<[Tag]>>,
@@ -136,6 +138,8 @@ pub(super) struct Progress {
     pub(super) last: Option<DocumentId>,
     /// Results of pending documents that are not stored yet, by the hashes of their passages.
     pub(super) unstored: HashMap<DocumentId, HashMap<u64, Vec<i8>>>,
+    /// The texts whose stored verdicts are complete and mark nothing. A hit in one needs no record of verdicts.
+    pub(super) clean: Keys,
     /// No task of the last turn had a result.
     pub(super) is_failing: bool,
 }
@@ -170,7 +174,7 @@ impl Corpus {
             collections: BTreeMap::new(),
             lost: BTreeSet::new(),
             keys: HashMap::new(),
-            entries: HashMap::new(),
+            entries: FxHashMap::default(),
             restricted: HashMap::new(),
             generations: None,
             spaces: HashMap::new(),
@@ -190,6 +194,7 @@ impl Corpus {
             may_have_healed: AtomicBool::default(),
             uncommitted_bytes: AtomicUsize::default(),
             commit_turn: Arc::default(),
+            activity: std::sync::Mutex::default(),
         })
     }
 
@@ -287,7 +292,10 @@ impl State {
         for space in self.spaces.values_mut() {
             space.index.remove(key);
         }
-        self.all_progress().for_each(|progress| progress.remove(id));
+        for progress in self.all_progress() {
+            progress.remove(id);
+            progress.clean.remove(&key);
+        }
     }
 
     fn all_progress(&mut self) -> impl Iterator<Item = &mut Progress> {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::grant::Grant;
-use protocol::documents::Document;
 use protocol::documents::search::{
     DEFAULT_ENCODER, Match, Mode, PassageMatch, PassageQuery, Passages,
 };
+use protocol::documents::{Document, PassageVerdict};
 use raft::Group;
 use search::fields::Field;
 use search::keywords::Keyword;
@@ -18,7 +18,7 @@ use search::{IsLate, Keys};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::corpus::{Corpus, SpaceId, State};
+use super::corpus::{Corpus, SpaceId, State, Target, key_of};
 use super::selection::Selection;
 use super::verdicts::JudgedRows;
 use super::{IndexError, Indexes, SearchResponse};
@@ -60,14 +60,18 @@ impl Indexes {
             return Ok(SearchResponse::NoEncoder);
         }
         let user = selection.user.clone();
+        let detector = self.detector();
         let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
-            rank(state, selection, query, vector, is_late)
+            let (ranked, found) = rank(state, selection, query, vector, is_late)?;
+            let judged = detector.and_then(|detector| state.progress(Target::Verdicts(detector)));
+            let mut clean = Keys::from_iter(ranked.iter().map(|(_, hit)| hit.passage.key));
+            clean.retain(|key| judged.is_some_and(|judged| judged.clean.contains(key)));
+            Ok((ranked, found, clean))
         });
-        let (mut ranked, mut found) = ranked.await?;
+        let (mut ranked, mut found, clean) = ranked.await?;
         // The node of the client sorts by score.
         ranked.sort_by_key(|(of, _)| of.id);
         let mut rows = JudgedRows::default();
-        let detector = self.detector();
         for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
             // The record may be newer than the index.
             if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
@@ -75,14 +79,14 @@ impl Indexes {
             {
                 let own = corpus.passage(group, &document, of, passage.start..passage.end)?;
                 let mut own = PassageMatch { text_score, vector_score, ..own };
-                self.add_verdict(
-                    (group, corpus),
-                    detector,
-                    (&document, passage.key),
-                    &mut rows,
-                    &mut own,
-                )
-                .await?;
+                if clean.contains(&passage.key) && key_of(&document) == passage.key {
+                    own.verdict = Some(PassageVerdict::default());
+                    own.has_clean_labels = true;
+                } else {
+                    let content = (&document, passage.key);
+                    self.add_verdict((group, corpus), detector, content, &mut rows, &mut own)
+                        .await?;
+                }
                 found.passages.push(own);
             }
         }

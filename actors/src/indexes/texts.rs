@@ -16,6 +16,7 @@ use raft::background::compute;
 use rand::seq::SliceRandom as _;
 use search::text::Analysed;
 use structure::Structure;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::corpus::{Corpus, Prepared, State, fields_key_of, key_of, names_of, readers};
@@ -51,8 +52,13 @@ impl Indexes {
         group: &Group,
         corpus: &Arc<Corpus>,
     ) -> Result<(), IndexError> {
+        let (wanted, _) = group.view().records.changes(corpus.tenant, Document::NAME, None);
         let mut read = corpus.texts_read.lock().await;
         let (position, keys) = group.view().records.changes(corpus.tenant, Document::NAME, *read);
+        // The reader before this one has read all that the caller needs. Later changes would keep a search waiting.
+        if read.is_some_and(|read| (wanted..position).contains(&read)) {
+            return Ok(());
+        }
         if keys.is_none() {
             self.compare_all(group, corpus).await?;
         }
@@ -180,6 +186,7 @@ impl Indexes {
         change: impl FnOnce(&mut State) + Send + 'static,
     ) -> Result<(), IndexError> {
         corpus.change(change).await?;
+        corpus.activity().changed_at = Some(Instant::now());
         // A deletion has no text and needs a commit, too.
         corpus.uncommitted_bytes.fetch_add(bytes + 1, Ordering::Relaxed);
         self.recent_bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -236,12 +236,15 @@ async fn read_some(
     let Some((_, progress)) = &mut state.verdicts else { return Ok(false) };
     for _ in 0..READ_RECORDS_MAX {
         let Some(document) = progress.unread.pop_first() else { return Ok(false) };
-        let is_done = |it: Verdicts| {
+        let is_done = |it: &Verdicts| {
             it.is_complete
                 && it.detector == detector.hash
                 && state.keys.get(&document) == Some(&it.content)
         };
-        if corpus.record(group, &Verdicts::record(document))?.is_some_and(is_done) {
+        if let Some(record) =
+            corpus.record::<Verdicts>(group, &Verdicts::record(document))?.filter(is_done)
+        {
+            progress.clean.extend(record.attacks.is_empty().then_some(record.content));
             progress.remove(document);
         }
     }

@@ -19,8 +19,17 @@ impl Bm25 {
         Self { weight, average_length: terms as f32 / units as f32 }
     }
 
+    /// No unit has a higher score.
+    pub(super) fn bound(self) -> f32 {
+        self.weight * (K1 + 1.0)
+    }
+
     pub(super) fn score(self, count: u32, length: u32) -> f32 {
-        let damping = K1 * (1.0 - B + B * length as f32 / self.average_length);
-        self.weight * count as f32 * (K1 + 1.0) / (count as f32 + damping)
+        self.score_of(count as f32, length as f32)
+    }
+
+    pub(super) fn score_of(self, count: f32, length: f32) -> f32 {
+        let damping = K1 * (1.0 - B + B * length / self.average_length);
+        self.weight * count * (K1 + 1.0) / (count + damping)
     }
 }

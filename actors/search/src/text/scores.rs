@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::bm25::Bm25;
 use super::store::Stored;
@@ -41,8 +41,8 @@ pub(crate) struct Scores {
 }
 
 /// Keeps the wanted passages of those that it is shown.
-struct Collector<'a> {
-    wanted: Scored<'a>,
+pub(super) struct Collector<'a> {
+    pub(super) wanted: Scored<'a>,
     best: Vec<(Passage, f32)>,
     /// No passage with a lower score is among the best.
     threshold: f32,
@@ -57,9 +57,8 @@ impl Visible<'_> {
         wanted: Scored<'_>,
         is_late: IsLate<'_>,
     ) -> Result<Option<Scores>, Error> {
-        let index = self.index;
-        let mut stored = Stored::new(&index.store, &index.tenant, self.left_out());
-        let mut recent = HashMap::<Passage, f32>::new();
+        let mut stored = self.stored();
+        let mut recent = FxHashMap::<Passage, f32>::default();
         let mut terms = Vec::new();
         for Keyword { forms, .. } in keywords {
             if is_late() {
@@ -83,14 +82,7 @@ impl Visible<'_> {
         for (passage, score) in recent {
             collector.add(passage, score);
         }
-        let is_complete =
-            stored.score(&terms, collector.wanted.within, is_late, |score, passage| {
-                if collector.may_want(score)
-                    && let Some(passage) = passage()
-                {
-                    collector.add(passage, score);
-                }
-            })?;
+        let is_complete = stored.score(&terms, &mut collector, is_late)?;
         Ok(is_complete.then(|| Scores {
             best: best(collector.best, collector.wanted.best),
             named: collector.named,
@@ -99,24 +91,25 @@ impl Visible<'_> {
         }))
     }
 
-    /// The texts whose stored passages do not count.
-    pub(super) fn left_out(&self) -> Keys {
-        self.index.recent.keys().chain(self.hidden).copied().collect()
+    /// The stored passages, without those of hidden and changed texts.
+    pub(super) fn stored(&self) -> Stored {
+        let index = self.index;
+        let mut stored = Stored::new(&index.store, &index.tenant);
+        stored.left_out.extend(index.replaced.iter().chain(self.hidden));
+        // A commit becomes unconfirmed before its segments appear, so this check follows their choice.
+        if index.store.is_unconfirmed(&index.tenant) {
+            stored.left_out.extend(index.recent.keys());
+        }
+        stored
     }
 
     /// The uncommitted passages with a keyword, each with the count of its most frequent term, as in the store.
     pub(super) fn recent_passages(&self, forms: &[Pattern]) -> Vec<Posting> {
         let mut postings = Vec::new();
         for (&key, text) in self.index.recent.iter().filter(|(key, _)| !self.hidden.contains(key)) {
-            let units = text.iter().flat_map(|text| text.0.iter());
+            let units = text.iter().flat_map(|text| text.units.iter());
             for own in units.filter(|unit| unit.level == Level::Passage) {
-                if !forms.iter().any(|form| own.terms.contains(form.beginning())) {
-                    continue;
-                }
-                let is_form = |term: &&str| forms.iter().any(|form| form.matches(term));
-                let mut found = Vec::from_iter(own.terms.split_terminator(' ').filter(is_form));
-                found.sort_unstable();
-                let most = found.chunk_by(|a, b| a == b).map(|same| same.len() as u32).max();
+                let most = forms.iter().map(|form| own.most(form)).max().filter(|&most| most > 0);
                 let unit = Passage { key, start: own.bytes.start, end: own.bytes.end };
                 postings.extend(most.map(|count| Posting { unit, count, length: own.length }));
             }
@@ -126,11 +119,12 @@ impl Visible<'_> {
 }
 
 impl Collector<'_> {
-    fn may_want(&self, score: f32) -> bool {
-        score >= self.threshold || !self.wanted.named.is_empty() || self.wanted.lists_texts
+    /// A passage with a lower score is wanted only if it is named.
+    pub(super) fn floor(&self) -> f32 {
+        if self.wanted.lists_texts { 0.0 } else { self.threshold }
     }
 
-    fn add(&mut self, passage: Passage, score: f32) {
+    pub(super) fn add(&mut self, passage: Passage, score: f32) {
         let Scored { best: count, filter, named, lists_texts, .. } = self.wanted;
         if named.contains(&passage) {
             self.named.insert(passage, score);
@@ -143,7 +137,7 @@ impl Collector<'_> {
             return;
         }
         self.best.push((passage, score));
-        if self.best.len() > 2 * count {
+        if self.best.len() > count + count / 4 {
             self.best = best(std::mem::take(&mut self.best), count);
             self.threshold = self.best.last().map_or(0.0, |last| last.1);
         }

@@ -48,7 +48,7 @@ impl TextIndex {
 
     fn recent_sets(&self) -> impl Iterator<Item = (Key, Vec<&str>)> {
         self.recent.iter().filter_map(|(&key, set)| {
-            Some((key, set.as_ref()?.0.first()?.terms.split_terminator(' ').collect()))
+            Some((key, set.as_ref()?.units.first()?.terms.split_terminator(' ').collect()))
         })
     }
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use super::store::Stored;
 use super::{Error, Level, Visible};
 use crate::IsLate;
 use crate::keywords::Keyword;
@@ -108,8 +107,7 @@ impl Visible<'_> {
 
     /// The words that may have a typing error. A digit makes another number or code, not an error.
     fn unknown(&self, keywords: &[Keyword]) -> Result<Vec<String>, Error> {
-        let index = self.index;
-        let stored = Stored::new(&index.store, &index.tenant, self.left_out());
+        let stored = self.stored();
         let mut unknown = Vec::new();
         for Keyword { word, forms, .. } in keywords {
             if unknown.len() < CORRECTED_MAX
@@ -158,16 +156,15 @@ impl Visible<'_> {
     /// The matching words of all texts, also of hidden and deleted ones.
     fn words(&self, pattern: &Pattern) -> Result<BTreeSet<String>, Error> {
         let mut found = self.index.store.words(&self.index.tenant, pattern)?;
-        let units = self.index.recent.values().flatten().flat_map(|text| text.0.iter());
+        let units = self.index.recent.values().flatten().flat_map(|text| text.units.iter());
         for unit in units.filter(|unit| unit.level == Level::Text) {
-            let own = unit.terms.split_terminator(' ').filter(|word| pattern.matches(word));
-            found.extend(own.map(str::to_owned));
+            found.extend(unit.matches(pattern).map(str::to_owned));
         }
         Ok(found)
     }
 
     fn texts_with(&self, word: String) -> Result<usize, Error> {
-        let postings = self.index.postings(Level::Text, &Pattern::Word(word))?;
+        let postings = self.index.postings(&Pattern::Word(word))?;
         Ok(postings.iter().filter(|posting| !self.hidden.contains(&posting.unit.key)).count())
     }
 }

@@ -1,15 +1,15 @@
-//! The postings of all tenants of a node, in one tantivy index. Every term begins with its tenant, so a search reads
-//! nothing of other tenants, not even their vocabulary.
+//! The postings of all tenants of a node, in one tantivy index. Every term begins with a hash of its tenant, so a
+//! search reads nothing of other tenants, not even their vocabulary.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use encryption::Keyring;
 pub use tantivy::TantivyError as Error;
 use tantivy::columnar::Column;
 use tantivy::directory::{Directory as _, META_LOCK};
-use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
+use tantivy::indexer::{IndexWriterOptions, LogMergePolicy, UserOperation};
 use tantivy::postings::{Postings as _, TermInfo};
 use tantivy::query::{EnableScoring, PhraseQuery, Query as _, TermSetQuery};
 use tantivy::schema::{
@@ -30,6 +30,7 @@ mod cursor;
 mod passages;
 mod rewrite;
 mod sets;
+mod window;
 
 pub(super) use passages::Stored;
 pub use rewrite::{OldFiles, Outdated};
@@ -37,10 +38,18 @@ pub use rewrite::{OldFiles, Outdated};
 const WRITER_BYTES: usize = 32 << 20;
 /// More texts are deleted by one query. The writer keeps a kilobyte for each deletion, but a set is slower to build.
 const SINGLE_DELETIONS_MAX: usize = 64;
-/// Fields, in the order of [`schema`]. `SET` has the prefix of a unit's terms, `TEXT` the name of its text.
+/// Units that the writer's thread gets at a time.
+const BATCH_UNITS: usize = 128;
+/// A longer unit ends its batch, because the writer checks its memory between batches.
+const BATCHED_BYTES_MAX: usize = 8 << 10;
+/// Characters of a [`prefix`], with six bits each. Two of a million tenants share one with a chance of 3 in 10^14.
+const PREFIX_CHARS: usize = 14;
+/// Fields, in the order of [`schema`]. `TERMS` has the words of texts with their positions, and `STEMS` the terms of
+/// passages without. `SET` has the tenant and the level of a unit, `TEXT` the name of its text.
 const TERMS: Field = Field::from_field_id(0);
 const SET: Field = Field::from_field_id(1);
 const TEXT: Field = Field::from_field_id(2);
+const STEMS: Field = Field::from_field_id(3);
 const COLUMNS: [&str; 4] = ["key", "start", "end", "length"];
 
 /// The index files of a node.
@@ -51,6 +60,8 @@ pub struct Store {
     segments: Mutex<Arc<[Segment]>>,
     /// Started by the first commit, and after a failed one. It stays, because dropping it stops merges.
     writer: Mutex<Option<IndexWriter>>,
+    /// The tenants whose recent texts the segments may have too: from a commit until their index has heard of it.
+    unconfirmed: Mutex<HashSet<String>>,
 }
 
 /// A segment with its columns. A commit opens them, so that no search has to.
@@ -58,6 +69,9 @@ pub struct Store {
 struct Segment {
     reader: SegmentReader,
     columns: [Column<u64>; 4],
+    stems: Arc<InvertedIndexReader>,
+    /// The unpacked column of lengths. Only that of a passage is sure to fit.
+    lengths: Arc<[u16]>,
 }
 
 impl std::fmt::Debug for Store {
@@ -76,16 +90,41 @@ impl Store {
             return Err(std::io::Error::other(format!("{} is damaged", file.display())).into());
         }
         index.tokenizers().register(FORMAT, Prefixed);
-        let store = Self { index, directory, segments: Mutex::default(), writer: Mutex::default() };
+        let store = Self {
+            index,
+            directory,
+            segments: Mutex::default(),
+            writer: Mutex::default(),
+            unconfirmed: Mutex::default(),
+        };
         store.reload()?;
         Ok(store)
     }
 
     /// Writes the changes of some tenants.
     pub fn commit(&self, changes: &[(String, Changes)]) -> Result<(), Error> {
-        self.write(|writer| {
-            changes.iter().try_for_each(|(tenant, changes)| write(writer, tenant, changes))
+        self.with_writer(|writer| {
+            for (tenant, changes) in changes {
+                write(writer, tenant, changes, self.is_unconfirmed(tenant))?;
+            }
+            // A commit that fails may have taken effect.
+            let committed = writer.commit();
+            let opened = committed.and_then(|_| self.open_segments());
+            self.unconfirmed().extend(changes.iter().map(|(tenant, _)| tenant.clone()));
+            opened.map(|segments| self.publish(segments))
         })
+    }
+
+    pub(super) fn confirm(&self, tenant: &str) {
+        self.unconfirmed().remove(tenant);
+    }
+
+    pub(super) fn is_unconfirmed(&self, tenant: &str) -> bool {
+        self.unconfirmed().contains(tenant)
+    }
+
+    fn unconfirmed(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes all texts of some tenants.
@@ -95,20 +134,12 @@ impl Store {
         if tenants.is_empty() {
             return Ok(());
         }
-        self.write(|writer| {
-            for set in tenants
-                .iter()
-                .flat_map(|tenant| [Level::Text, Level::Passage].map(|level| prefix(tenant, level)))
-            {
+        self.with_writer(|writer| {
+            for set in tenants.iter().flat_map(|tenant| {
+                [Level::Text, Level::Passage].map(|level| set_name(tenant, level))
+            }) {
                 writer.delete_term(Term::from_field_text(SET, &set));
             }
-            Ok(())
-        })
-    }
-
-    fn write(&self, change: impl FnOnce(&IndexWriter) -> Result<(), Error>) -> Result<(), Error> {
-        self.with_writer(|writer| {
-            change(writer)?;
             writer.commit()?;
             self.reload()
         })
@@ -125,26 +156,32 @@ impl Store {
         Ok(done)
     }
 
-    /// Opens the segments that are new or have new deletions. tantivy's own reader would open all again.
     fn reload(&self) -> Result<(), Error> {
+        self.open_segments().map(|segments| self.publish(segments))
+    }
+
+    /// Opens the segments that are new or have new deletions. tantivy's own reader would open all again.
+    fn open_segments(&self) -> Result<Vec<Segment>, Error> {
         // The lock keeps a finished merge from deleting files meanwhile.
         let _files = self.index.directory().acquire_lock(&META_LOCK)?;
         let (before, mut segments) = (self.segments(), Vec::new());
         for segment in self.index.searchable_segments()? {
-            let version = (segment.id(), segment.meta().delete_opstamp());
-            if let Some(open) = before
-                .iter()
-                .find(|open| (open.reader.segment_id(), open.reader.delete_opstamp()) == version)
-            {
-                segments.push(open.clone());
-                continue;
-            }
-            let reader = SegmentReader::open(&segment)?;
-            let [key, start, end, length] = COLUMNS.map(|name| reader.fast_fields().u64(name));
-            segments.push(Segment { reader, columns: [key?, start?, end?, length?] });
+            let deletions = segment.meta().delete_opstamp();
+            segments.push(match before.iter().find(|it| it.reader.segment_id() == segment.id()) {
+                Some(open) if open.reader.delete_opstamp() == deletions => open.clone(),
+                Some(open) => Segment { reader: SegmentReader::open(&segment)?, ..open.clone() },
+                None => Segment::open(SegmentReader::open(&segment)?)?,
+            });
         }
-        *self.segments.lock().unwrap_or_else(PoisonError::into_inner) = segments.into();
-        Ok(())
+        Ok(segments)
+    }
+
+    fn publish(&self, segments: Vec<Segment>) {
+        let mut current = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
+        let replaced = std::mem::replace(&mut *current, segments.into());
+        // Searches must not wait while the system frees the files of merged segments.
+        drop(current);
+        drop(replaced);
     }
 
     fn segments(&self) -> Arc<[Segment]> {
@@ -165,21 +202,16 @@ impl Store {
     }
 
     pub(super) fn units(&self, tenant: &str, level: Level) -> Result<Vec<Posting>, Error> {
-        self.read(SET, &prefix(tenant, level), &Pattern::Word(String::new()))
+        self.read(SET, &set_name(tenant, level), &Pattern::Word(String::new()))
     }
 
-    pub(super) fn postings(
-        &self,
-        tenant: &str,
-        level: Level,
-        pattern: &Pattern,
-    ) -> Result<Vec<Posting>, Error> {
-        self.read(TERMS, &prefix(tenant, level), pattern)
+    pub(super) fn postings(&self, tenant: &str, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
+        self.read(TERMS, &prefix(tenant), pattern)
     }
 
     /// The words of whole texts that match a pattern, also those of deleted texts.
     pub(super) fn words(&self, tenant: &str, pattern: &Pattern) -> Result<BTreeSet<String>, Error> {
-        let prefix = prefix(tenant, Level::Text);
+        let prefix = prefix(tenant);
         let near = Near::of(&prefix, pattern);
         let mut found = BTreeSet::new();
         for segment in self.segments().iter() {
@@ -193,13 +225,12 @@ impl Store {
 
     /// The texts that have two or more words in a row.
     pub(super) fn phrase(&self, tenant: &str, words: &[Pattern]) -> Result<HashSet<Key>, Error> {
-        let term = |word: &Pattern| {
-            Term::from_field_text(TERMS, &(prefix(tenant, Level::Text) + word.beginning()))
-        };
+        let term =
+            |word: &Pattern| Term::from_field_text(TERMS, &(prefix(tenant) + word.beginning()));
         let query = PhraseQuery::new(words.iter().map(term).collect());
         let weight = query.weight(EnableScoring::disabled_from_schema(&self.index.schema()))?;
         let mut found = HashSet::new();
-        for Segment { reader, columns: [keys, ..] } in self.segments().iter() {
+        for Segment { reader, columns: [keys, ..], .. } in self.segments().iter() {
             weight.for_each_no_score(reader, &mut |units| {
                 found.extend(units.iter().filter_map(|&unit| keys.first(unit)));
             })?;
@@ -211,7 +242,7 @@ impl Store {
     fn read(&self, field: Field, prefix: &str, pattern: &Pattern) -> Result<Vec<Posting>, Error> {
         let near = Near::of(prefix, pattern);
         let mut found = Vec::new();
-        for segment @ Segment { reader, columns: [.., lengths] } in self.segments().iter() {
+        for segment @ Segment { reader, columns: [.., lengths], .. } in self.segments().iter() {
             let (terms, mut counts) = (reader.inverted_index(field)?, Vec::new());
             for term in matches(&terms, prefix, pattern, near.as_ref())? {
                 let mut postings =
@@ -246,51 +277,90 @@ impl Store {
     }
 }
 
+impl Segment {
+    fn open(reader: SegmentReader) -> Result<Self, Error> {
+        let [key, start, end, length] = COLUMNS.map(|name| reader.fast_fields().u64(name));
+        let length = length?;
+        let lengths =
+            (0..reader.max_doc()).map(|unit| length.first(unit).unwrap_or(0) as u16).collect();
+        let stems = reader.inverted_index(STEMS)?;
+        Ok(Self { reader, columns: [key?, start?, end?, length], stems, lengths })
+    }
+}
+
 /// The format is the name of the tokenizer, so tantivy refuses an index of another format.
 fn schema() -> Schema {
     let terms = TextFieldIndexing::default().set_tokenizer(FORMAT).set_fieldnorms(false);
+    let stems = terms.clone().set_index_option(IndexRecordOption::WithFreqs);
     let terms = terms.set_index_option(IndexRecordOption::WithFreqsAndPositions);
     let mut schema = Schema::builder();
     schema.add_text_field("terms", TextOptions::default().set_indexing_options(terms));
     schema.add_text_field("set", STRING);
     schema.add_text_field("text", STRING);
+    schema.add_text_field("stems", TextOptions::default().set_indexing_options(stems));
     for name in COLUMNS {
         schema.add_u64_field(name, FAST);
     }
     schema.build()
 }
 
-fn prefix(tenant: &str, level: Level) -> String {
+/// The beginning of a tenant's terms. It is shorter than the name, because it is hashed and compared with each word.
+fn prefix(tenant: &str) -> String {
+    let hash = blake3::hash(tenant.as_bytes());
+    hash.as_bytes()[..PREFIX_CHARS].iter().map(|byte| char::from(b'!' + byte % 64)).collect()
+}
+
+fn set_name(tenant: &str, level: Level) -> String {
     format!("{tenant}/{}", level as u8)
 }
 
-fn text_name(tenant: &str, key: Key) -> String {
-    format!("{tenant}/{key:x}")
+fn text_name(prefix: &str, key: Key) -> String {
+    format!("{prefix}{key:x}")
 }
 
-fn write(writer: &IndexWriter, tenant: &str, changes: &Changes) -> Result<(), Error> {
-    let outdated = changes.keys().map(|&key| Term::from_field_text(TEXT, &text_name(tenant, key)));
-    if changes.len() > SINGLE_DELETIONS_MAX {
+/// A deletion makes the commit open and search every segment, so a new text has none unless it may be repeated.
+fn write(
+    writer: &IndexWriter,
+    tenant: &str,
+    changes: &Changes,
+    may_repeat: bool,
+) -> Result<(), Error> {
+    let prefix = &prefix(tenant);
+    let outdated =
+        changes.iter().filter(|(_, text)| may_repeat || !text.as_ref().is_some_and(|it| it.is_new));
+    let outdated = Vec::from_iter(
+        outdated.map(|(&key, _)| Term::from_field_text(TEXT, &text_name(prefix, key))),
+    );
+    if outdated.len() > SINGLE_DELETIONS_MAX {
         writer.delete_query(Box::new(TermSetQuery::new(outdated)))?;
     } else {
         for term in outdated {
             writer.delete_term(term);
         }
     }
-    for (&key, text) in changes {
-        let name = text_name(tenant, key);
-        for unit in text.iter().flat_map(|text| text.0.iter()) {
-            let set = prefix(tenant, unit.level);
-            let mut row =
-                doc!(TERMS => format!("{set} {}", unit.terms), SET => set, TEXT => name.as_str());
-            let values = [key, unit.bytes.start.into(), unit.bytes.end.into(), unit.length.into()];
-            for (column, value) in (TEXT.field_id() + 1..).zip(values) {
-                row.add_u64(Field::from_field_id(column), value);
+    let mut batch = Vec::new();
+    // Units of one level lie together, so that the gaps in their postings are small.
+    for (level, field) in [(Level::Passage, STEMS), (Level::Text, TERMS)] {
+        let set = set_name(tenant, level);
+        for (&key, text) in changes {
+            let name = text_name(prefix, key);
+            let units = text.iter().flat_map(|text| text.units.iter());
+            for unit in units.filter(|unit| unit.level == level) {
+                let terms = [prefix, " ", &unit.terms].concat();
+                let mut row = doc!(field => terms, SET => set.as_str(), TEXT => name.as_str());
+                let values =
+                    [key, unit.bytes.start.into(), unit.bytes.end.into(), unit.length.into()];
+                for (column, value) in (STEMS.field_id() + 1..).zip(values) {
+                    row.add_u64(Field::from_field_id(column), value);
+                }
+                batch.push(UserOperation::Add(row));
+                if batch.len() == BATCH_UNITS || unit.terms.len() > BATCHED_BYTES_MAX {
+                    writer.run(std::mem::take(&mut batch))?;
+                }
             }
-            writer.add_document(row)?;
         }
     }
-    Ok(())
+    writer.run(batch).map(drop)
 }
 
 fn matches(

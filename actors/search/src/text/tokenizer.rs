@@ -10,7 +10,7 @@ pub(super) struct Prefixed;
 
 /// The token stream of [`Prefixed`] for one value.
 pub(super) struct Terms<'a> {
-    rest: SplitTerminator<'a, char>,
+    rest: SplitTerminator<'a, [char; 1]>,
     prefix_bytes: usize,
     token: Token,
 }
@@ -19,7 +19,8 @@ impl Tokenizer for Prefixed {
     type TokenStream<'a> = Terms<'a>;
 
     fn token_stream<'a>(&'a mut self, value: &'a str) -> Terms<'a> {
-        let mut rest = value.split_terminator(' ');
+        // A search for a character would call `memchr`, which is slower for short terms.
+        let mut rest = value.split_terminator([' ']);
         let text = rest.next().unwrap_or_default().to_owned();
         Terms { rest, prefix_bytes: text.len(), token: Token { text, ..Token::default() } }
     }

@@ -109,7 +109,7 @@ impl<'a> Visible<'a> {
 
     /// The BM25 score of a pattern in each text that has it, sorted.
     fn scores(&self, pattern: &Pattern) -> Result<Vec<(Passage, f32)>, Error> {
-        let mut postings = self.index.postings(Level::Text, pattern)?;
+        let mut postings = self.index.postings(pattern)?;
         if !self.hidden.is_empty() {
             postings.retain(|posting| !self.hidden.contains(&posting.unit.key));
         }

@@ -7,8 +7,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use search::best;
 use search::keywords::Keyword;
+use search::query::Query;
 use search::ranking::{Page, rank};
-use search::text::{Analysed, Store, TextIndex};
+use search::text::{Analysed, Store, TextIndex, Tolerance};
 use search::vectors::{VectorIndex, quantise};
 
 const WORDS: [&str; 6] = ["rent", "fee", "term", "roof", "door", "key"];
@@ -151,4 +152,63 @@ fn pages_have_each_passage_once_in_all_modes() {
         }
         assert_eq!(seen.len(), count);
     }
+}
+
+/// An index without a commit scores every passage.
+#[test]
+fn skipping_changes_no_hit_and_no_score_at_any_step_of_a_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path(), encryption::Keyring::random()).unwrap());
+    let [mut stored, mut scanned] =
+        ["a", "b"].map(|name| TextIndex::open(Arc::clone(&store), name.to_owned()).unwrap());
+    let mut random = StdRng::seed_from_u64(77);
+    let mut text = |words_max| {
+        let length = random.random_range(1..=words_max);
+        let word = |_| format!("w{} ", 200_f32.powf(random.random::<f32>().powi(2)) as u32);
+        String::from_iter((0..length).map(word))
+    };
+    let mut vectors = VectorIndex::default();
+    let mut changes = Vec::new();
+    for (step, keys) in [0..2_500, 2_400..2_700, 2_698..2_710, 0..3].into_iter().enumerate() {
+        for key in keys {
+            let text = text(12);
+            let analysed = Analysed::new("", &text);
+            stored.insert(key, analysed.clone());
+            scanned.insert(key, analysed);
+            if key % 400 == 0 {
+                vectors.insert(key, [(0..text.len() as u32 - 1, vec![1, 1])]);
+            }
+        }
+        // The index does not hear of the second commit, so the third repeats it.
+        if step < 3 {
+            changes = vec![("a".to_owned(), stored.uncommitted().clone())];
+            store.commit(&changes).unwrap();
+        }
+        if step % 2 == 0 {
+            stored.committed(&changes[0].1);
+        }
+        for round in 0..12 {
+            let hidden = HashSet::from_iter((0..[0, 4, 300][round % 3]).map(|key| key * 7));
+            let tolerance = Tolerance { completes_last_word: round > 8, corrects_typos: false };
+            let by_vector = (round % 4 == 0).then_some((&vectors, &[1.0, 0.0][..]));
+            let question = text(6);
+            let [skipped, exhaustive] = [&stored, &scanned].map(|index| {
+                let index = index.without(&hidden);
+                let keywords = index.spell(&question, tolerance, &|| false).unwrap().keywords;
+                rank(&index, &keywords, by_vector, Page::first(10), &|| false).unwrap().unwrap()
+            });
+            assert_eq!(skipped, exhaustive, "{question} in step {step}");
+        }
+    }
+}
+
+#[test]
+fn a_word_across_two_passages_stays_one_word_of_its_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut index = open(&dir);
+    let text = format!("Rent is due. {}deposit. {}Roof", "x,".repeat(598), "The fee. ".repeat(300));
+    index.insert(1, Analysed::new("", &text));
+    let count =
+        |query| index.find(&Query::parse(query).unwrap(), &|| false).unwrap().unwrap().len();
+    assert_eq!(["rent deposit roof", "depo"].map(count), [1, 0]);
 }

@@ -1,39 +1,38 @@
-//! Scores the stored passages of a tenant. Their postings are read side by side, one window of units at a time.
+//! Scores the stored passages of a tenant.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use tantivy::schema::IndexRecordOption;
 use tantivy::{DocId, DocSet as _, TERMINATED, Term};
 
 use super::cursor::Cursor;
-use super::{Error, Segment, Store, TERMS, TEXT, matches, prefix, text_name};
+use super::window::{Probe, Window};
+use super::{Error, Segment, Store, TEXT, matches, prefix, text_name};
 use crate::query::Pattern;
-use crate::text::Level;
 use crate::text::bm25::Bm25;
+use crate::text::scores::Collector;
 use crate::{IsLate, Keys, Passage};
 
-/// Units whose scores are added at a time. They fit into the fastest cache of a processor.
-const WINDOW: usize = 4096;
-/// Looking up a text in a segment takes about as long as scoring so many postings.
-const LOOKUP_POSTINGS: usize = 32;
+/// Windows between two looks at the clock, which take a system call.
+const WINDOWS_AT_ONCE: usize = 16;
+/// Looking up a text in a segment takes about as long as checking so many postings.
+const LOOKUP_POSTINGS: usize = 64;
 
 /// The postings of some keywords, in the segments of one commit.
-pub(in crate::text) struct Stored<'a> {
+pub(in crate::text) struct Stored {
     segments: Arc<[Segment]>,
-    tenant: &'a str,
     prefix: String,
     /// Texts that are hidden, or have changed since they were stored.
-    left_out: Keys,
+    pub(in crate::text) left_out: Keys,
     /// For each segment, those of each keyword.
     postings: Vec<Vec<Cursor>>,
 }
 
-impl<'a> Stored<'a> {
-    pub(in crate::text) fn new(store: &Store, tenant: &'a str, left_out: Keys) -> Self {
+impl Stored {
+    pub(in crate::text) fn new(store: &Store, tenant: &str) -> Self {
         let segments = store.segments();
         let postings = vec![Vec::new(); segments.len()];
-        Self { segments, tenant, prefix: prefix(tenant, Level::Passage), left_out, postings }
+        Self { segments, prefix: prefix(tenant), left_out: Keys::default(), postings }
     }
 
     /// Whether a passage has one of the forms of a keyword.
@@ -54,109 +53,94 @@ impl<'a> Stored<'a> {
         let mut passages = 0;
         for (segment, all) in self.segments.iter().zip(&mut self.postings) {
             let postings = segment.postings(&self.prefix, forms)?;
-            passages += if self.left_out.is_empty() && !segment.reader.has_deletes() {
-                postings.total()
-            } else {
-                postings.clone().count(|unit| segment.has(unit, &self.left_out))
-            };
+            passages += segment.count(&self.prefix, &postings, &self.left_out)?;
             all.push(postings);
         }
         Ok(passages)
     }
 
-    /// Calls `visit` with the score of each unit that has a keyword, and with a function that reads its passage, unless
-    /// that is left out. It may skip the texts that `within` lacks. Returns `false` if the time was up before the end.
+    /// Shows the collector each passage that it may want. Returns `false` if the time was up before the end.
     pub(in crate::text) fn score(
-        mut self,
+        self,
         terms: &[Bm25],
-        within: Option<&Keys>,
+        collector: &mut Collector<'_>,
         is_late: IsLate<'_>,
-        mut visit: impl FnMut(f32, &dyn Fn() -> Option<Passage>),
     ) -> Result<bool, Error> {
-        let mut window =
-            Window { scores: vec![0.0; WINDOW], scored: Vec::new(), lengths: Vec::new() };
-        for (segment, all) in self.segments.iter().zip(&mut self.postings) {
-            let mut visit = |unit, score| {
-                visit(score, &|| segment.has(unit, &self.left_out).then(|| segment.passage(unit)));
-            };
-            let postings: usize = all.iter().map(Cursor::total).sum();
-            if let Some(few) = within.filter(|keys| keys.len() * LOOKUP_POSTINGS < postings) {
-                for unit in segment.units_of(self.tenant, few)? {
-                    all.iter_mut().for_each(|postings| postings.seek(unit));
-                    window.score(segment, all, terms, unit..unit + 1, &mut visit);
+        let mut window = Window::new(terms);
+        let named = Keys::from_iter(collector.wanted.named.iter().map(|passage| passage.key));
+        for (segment, mut postings) in self.segments.iter().zip(self.postings) {
+            let total: usize = postings.iter().map(Cursor::total).sum();
+            let is_few = |keys: &&Keys| keys.len() * LOOKUP_POSTINGS < total;
+            let within = collector.wanted.within.filter(is_few);
+            // Named passages count whatever their score, so the windows skip nothing unless these are looked up.
+            let sought = within.or_else(|| Some(&named).filter(is_few));
+            let floor = |collector: &Collector<'_>| sought.map_or(0.0, |_| collector.floor());
+            let show = |collector: &mut Collector<'_>, unit, score| {
+                if segment.has(unit, &self.left_out) {
+                    collector.add(segment.passage(unit), score);
                 }
-                continue;
+            };
+            let units = sought.map(|keys| segment.units_of(&self.prefix, keys)).transpose()?;
+            let units = units.unwrap_or_default();
+            let mut probe = Probe { terms, lengths: &segment.lengths, postings: postings.clone() };
+            let mut single = probe.clone();
+            for &unit in &units {
+                if let Some(score) = single.score(unit) {
+                    show(collector, unit, score);
+                }
             }
-            while let Some(first) = all.iter().filter_map(Cursor::unit).min() {
-                if is_late() {
+            let mut windows = 0;
+            while within.is_none()
+                && window.advance(&mut postings, &mut probe, floor(collector), |unit, score| {
+                    if units.binary_search(&unit).is_err() {
+                        show(collector, unit, score);
+                    }
+                    floor(collector)
+                })
+            {
+                if windows % WINDOWS_AT_ONCE == 0 && is_late() {
                     return Ok(false);
                 }
-                let end = first.saturating_add(WINDOW as DocId).min(TERMINATED);
-                window.score(segment, all, terms, first..end, &mut visit);
+                windows += 1;
             }
         }
         Ok(true)
     }
 }
 
-/// The buffers for the units of one window.
-struct Window {
-    scores: Vec<f32>,
-    scored: Vec<DocId>,
-    lengths: Vec<Option<u64>>,
-}
-
-impl Window {
-    fn score(
-        &mut self,
-        segment: &Segment,
-        all: &mut [Cursor],
-        terms: &[Bm25],
-        Range { start, end }: Range<DocId>,
-        mut visit: impl FnMut(DocId, f32),
-    ) {
-        let Self { scores, scored, lengths } = self;
-        let [.., column] = &segment.columns;
-        for (postings, term) in all.iter_mut().zip(terms) {
-            postings.read_until(end, |units, counts| {
-                lengths.resize(units.len(), None);
-                column.first_vals(units, lengths);
-                for ((&unit, &count), length) in units.iter().zip(counts).zip(&*lengths) {
-                    let sum = &mut scores[(unit - start) as usize];
-                    if *sum == 0.0 {
-                        scored.push(unit);
-                    }
-                    *sum += term.score(count, length.unwrap_or(0) as u32);
-                }
-            });
-        }
-        // Rounding can make the weight of a keyword zero, and then a unit is listed for each further one.
-        if terms.iter().any(|term| term.weight <= 0.0) {
-            scored.sort_unstable();
-            scored.dedup();
-        }
-        for unit in scored.drain(..) {
-            visit(unit, std::mem::take(&mut scores[(unit - start) as usize]));
-        }
-    }
-}
-
 impl Segment {
     fn postings(&self, prefix: &str, forms: &[Pattern]) -> Result<Cursor, Error> {
-        let index = self.reader.inverted_index(TERMS)?;
         let mut terms = Vec::new();
         for form in forms {
-            terms.append(&mut matches(&index, prefix, form, None)?);
+            terms.append(&mut matches(&self.stems, prefix, form, None)?);
         }
-        Cursor::of(&index, &terms)
+        Cursor::of(&self.stems, &terms)
+    }
+
+    /// The number of the postings whose units are neither deleted nor left out.
+    fn count(&self, prefix: &str, postings: &Cursor, left_out: &Keys) -> Result<usize, Error> {
+        let mut postings = postings.clone();
+        if left_out.len() * LOOKUP_POSTINGS >= postings.total() {
+            return Ok(postings.count(|unit| self.has(unit, left_out)));
+        }
+        let alive = match self.reader.alive_bitset() {
+            Some(alive) => postings.clone().count(|unit| alive.is_alive(unit)),
+            None => postings.total(),
+        };
+        let mut units = self.units_of(prefix, left_out)?;
+        units.retain(|&unit| !self.reader.is_deleted(unit) && postings.count_in(unit).is_some());
+        Ok(alive - units.len())
     }
 
     /// The units of some texts, in order.
-    fn units_of(&self, tenant: &str, keys: &Keys) -> Result<Vec<DocId>, Error> {
+    fn units_of(&self, prefix: &str, keys: &Keys) -> Result<Vec<DocId>, Error> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
         let index = self.reader.inverted_index(TEXT)?;
         let mut units = Vec::new();
         for &key in keys {
-            let name = Term::from_field_text(TEXT, &text_name(tenant, key));
+            let name = Term::from_field_text(TEXT, &text_name(prefix, key));
             let Some(mut own) = index.read_postings(&name, IndexRecordOption::Basic)? else {
                 continue;
             };

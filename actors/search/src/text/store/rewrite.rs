@@ -126,7 +126,7 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 let committed = store.with_writer(|writer| {
-                    super::super::write(writer, "tenant", &changes)?;
+                    super::super::write(writer, "tenant", &changes, false)?;
                     let prepared = writer.prepare_commit()?;
                     flushed.send(()).unwrap();
                     // Time for a rewrite that does not wait to list the segments.

@@ -10,7 +10,6 @@ use tantivy::{DocId, InvertedIndexReader};
 
 use super::{Error, Segment, Store, TERMS, prefix};
 use crate::filter::Condition;
-use crate::text::Level;
 use crate::{IsLate, Key};
 
 /// Terms between two looks at the clock.
@@ -31,7 +30,7 @@ impl Store {
         condition: &Condition,
         is_late: IsLate<'_>,
     ) -> Result<Vec<Key>, Error> {
-        let prefix = &prefix(tenant, Level::Text);
+        let prefix = &prefix(tenant);
         let mut keys = Vec::new();
         for segment in self.segments().iter() {
             let index = &segment.reader.inverted_index(TERMS)?;
@@ -57,7 +56,7 @@ impl Store {
         is_chosen: &dyn Fn(Key) -> bool,
         is_late: IsLate<'_>,
     ) -> Result<BTreeMap<String, usize>, Error> {
-        let prefix = &(prefix(tenant, Level::Text) + beginning);
+        let prefix = &(prefix(tenant) + beginning);
         let mut counts = BTreeMap::new();
         for segment in self.segments().iter() {
             let index = &segment.reader.inverted_index(TERMS)?;

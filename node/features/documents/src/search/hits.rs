@@ -12,7 +12,7 @@ use protocol::TenantId;
 use protocol::documents::search::PassageMatch;
 use protocol::documents::{PassageVerdict, Release, Unit};
 use search::answer::{Source, steps};
-use search::keywords::marks;
+use search::keywords::{marks, marks_in_whole};
 use search::outline::{Cursor, Outline};
 use search::passages::{passages_along, sentences};
 use serde::{Deserialize, Serialize};
@@ -215,6 +215,11 @@ fn hits_in(
             unjudged.extend(touched.map(|it| (it.start, whole[it.clone()].to_owned())));
         }
         let spots = locator.spots(&(bytes.start..step_end));
+        let words = if text == whole.trim() {
+            marks_in_whole(&text, &extras.terms)
+        } else {
+            marks(&text, &extras.terms)
+        };
         hits.push(Hit {
             document_id: found.of.id.to_string(),
             version: found.of.version,
@@ -228,10 +233,7 @@ fn hits_in(
             quarantined: false,
             verdict: None,
             withheld: Vec::new(),
-            matches: marks(&text, &extras.terms)
-                .iter()
-                .map(|word| span(&text, start, word))
-                .collect(),
+            matches: words.iter().map(|word| span(&text, start, word)).collect(),
             location: spots.location(&(0..text.len())),
             text,
             found,
