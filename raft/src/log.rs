@@ -10,7 +10,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::vote::leader_id_std::CommittedLeaderId;
-use protocol::codec;
+use protocol::{GroupId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -20,6 +20,8 @@ use crate::wal;
 /// Approximate limit of one read for replication, because the size of a request frame is limited.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 const PURPOSE: &[u8] = b"log";
+/// While later entries wait for their commit, the commit index of a shard is saved once in so many entries.
+const COMMITS_SAVED_EVERY: u64 = 16;
 
 /// The log of one group. Clones read the same log.
 #[derive(Clone, Debug)]
@@ -138,6 +140,13 @@ impl RaftLogStorage<TypeConfig> for Log {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        // Each save wakes the thread of the log, and a start learns a missing commit from the leader.
+        let is_superseded = |id: LogId| {
+            id.index + 1 < self.log.span().end && !id.index.is_multiple_of(COMMITS_SAVED_EVERY)
+        };
+        if !GroupId(self.log.id()).is_meta() && committed.is_some_and(is_superseded) {
+            return Ok(());
+        }
         self.log.save_committed(write(&committed)?).await.map_err(io::Error::other)
     }
 

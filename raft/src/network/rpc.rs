@@ -5,15 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::Stream;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::raft::{
+    SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+};
 use protocol::nodes::REPLICAS;
 use protocol::{GroupId, NodeId, ReplicaId, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{CallError, Class, Kind, Peers};
+use super::{CallError, Class, Kind, Peers, commits};
 use crate::apply::SharedState;
 use crate::checkpoint::stream::{SendLimiter, Sender};
 use crate::leader_contact::LeaderContact;
@@ -117,6 +122,26 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let is_far = self.class == Class::Log && self.network.peers.is_far(self.node);
         let timeout = if is_far { FAR_APPEND_TIMEOUT } else { option.hard_ttl() };
         self.call(self.class, Kind::Append, &request, timeout).await
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<
+        's,
+        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>,
+    >
+    where
+        S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    {
+        // Every node waits for changes of the cluster map.
+        let requests = if self.class == Class::Log && !self.network.group.is_meta() {
+            commits::merged(requests, |request| request.entries.is_empty())
+        } else {
+            Box::pin(requests)
+        };
+        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(
