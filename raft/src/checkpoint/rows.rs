@@ -37,6 +37,8 @@ const DERIVED: Definition = TableDefinition::new("derived");
 const RECENT_MAX: u64 = if cfg!(test) { 64 } else { 16_384 };
 /// A longer value has a page of its own in either table, so it is written to the large one at once.
 const RECENT_VALUE_BYTES_MAX: usize = 2048;
+/// Fewer rows are not worth the branch pages of the large table.
+const ADJACENT_MIN: usize = 32;
 
 pub(super) fn name(table: u8, key: &[u8]) -> Vec<u8> {
     [&[table], key].concat()
@@ -68,12 +70,13 @@ pub(super) fn write(
             recent = transaction.open_table(RECENT)?;
             gathers = false;
         }
+        let is_scattered = gathers && !are_adjacent(&rows, &changes)?;
         for RowChange { table, change: Change { key, value } } in changes {
             let (name, new) = (name(table, &key), value.as_deref().unwrap_or_default());
             written += (name.len() + new.len()) as u64;
             let old = if table >= FIRST_DERIVED {
                 put(&mut derived, &name, new)?
-            } else if gathers && new.len() <= RECENT_VALUE_BYTES_MAX {
+            } else if is_scattered && new.len() <= RECENT_VALUE_BYTES_MAX {
                 match recent.insert(name.as_slice(), new)? {
                     None => rows.get(name.as_slice())?,
                     old => old,
@@ -85,6 +88,19 @@ pub(super) fn write(
             totals.replace(table, &key, old, value.as_deref());
         }
     }
+}
+
+/// Whether the changes outnumber the stored rows between them, as new documents and jobs do. They share their pages in
+/// the large table too, so the small one would only write them twice.
+fn are_adjacent(
+    rows: &Table<'_, Bytes, Bytes>,
+    changes: &[RowChange],
+) -> Result<bool, StorageError> {
+    let names = || changes.iter().map(|row| (row.table, &row.change.key));
+    let (Some(first), Some(last)) = (names().min(), names().max()) else { return Ok(false) };
+    let [first, last] = [first, last].map(|(table, key)| name(table, key));
+    Ok(changes.len() >= ADJACENT_MIN
+        && rows.range(first.as_slice()..=last.as_slice())?.nth(changes.len()).is_none())
 }
 
 /// Inserts a row, or deletes it if the value is empty. Returns the previous value.
