@@ -20,8 +20,8 @@ use crate::state_query;
 /// Time for the release of a concurrency slot to arrive. A client's next request can be faster than that.
 const RELEASE_WAIT: Duration = Duration::from_millis(50);
 /// A job up to this size may be admitted by the replica on this node, which saves a call to the owner. If the replica
-/// is behind, so few bytes are stored in vain.
-const SMALL_BYTES_MAX: u64 = 4 << 10;
+/// is behind, the owner refuses the job before it reaches the log, or so few bytes are stored in vain.
+const SMALL_BYTES_MAX: u64 = blobs::INLINE_BYTES_MAX as u64;
 const REPLICA_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The answer to a demand.

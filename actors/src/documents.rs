@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::grant::Grant;
 use base::metrics::metrics;
 use base::shares::Pool;
-use blobs::{BlobError, Blobs};
+use blobs::{BlobError, Blobs, COMMAND_BYTES_MAX};
 use http::StatusCode;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
@@ -30,6 +30,7 @@ use tracing::{error, warn};
 
 use crate::admission::{self, Answer};
 use crate::indexes::Indexes;
+use crate::jobs::Workers;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
 
@@ -54,15 +55,17 @@ type Locks = HashMap<(TenantId, RecordId), Weak<tokio::sync::Mutex<()>>>;
 #[derive(Clone, Debug)]
 pub(crate) struct DocumentStore {
     pub(crate) blobs: Blobs,
+    workers: Workers,
     indexes: Arc<Indexes>,
     locks: Arc<Mutex<Locks>>,
     memory: Pool,
 }
 
 impl DocumentStore {
-    pub(crate) fn new(blobs: Blobs, indexes: Arc<Indexes>) -> Self {
+    pub(crate) fn new(blobs: Blobs, workers: Workers, indexes: Arc<Indexes>) -> Self {
         Self {
             blobs,
+            workers,
             indexes,
             locks: Arc::default(),
             memory: Pool::new("edited_bytes", 2 * TEXT_BYTES_AT_ONCE, TEXT_BYTES_AT_ONCE),
@@ -135,11 +138,17 @@ impl DocumentStore {
         let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
         let _locks = self.lock(owned, tenant, document_records(&change)).await?;
         let (now, author) = (owned.clock.now(), &request_info.actor);
+        let new_blobs = if change.bytes() <= COMMAND_BYTES_MAX as u64 {
+            blobs.for_command(tenant, |node| self.workers.is_full(node))
+        } else {
+            blobs.before_command()
+        };
         let decider = Decider {
             group: &owned.group,
             tenant,
             grant,
             blobs,
+            new_blobs: &new_blobs,
             memory: &self.memory,
             author,
             user,
@@ -171,7 +180,7 @@ impl DocumentStore {
 
         let json = serde_json::to_vec(&changed)?;
         let mut result = match grant.filter(|_| json.len() > RESULT_INLINE_MAX) {
-            Some(grant) => Payload::Stored(blobs.put(grant, json).await?),
+            Some(grant) => Payload::Stored(new_blobs.put(grant, json.into()).await?),
             None => Payload::Inline(json),
         };
         if let (Payload::Stored(blob), Some(_)) = (&result, &idempotency) {
@@ -183,8 +192,10 @@ impl DocumentStore {
         let idempotency = idempotency.map(|key| IdempotencyRecord { sealed, ..key });
         let command =
             Command::Transact(tenant, Box::new(Transaction { checks, admission, writes }));
-        let mut response =
-            owned.propose_idempotent(&command, idempotency.as_ref(), Some(&request_info)).await?;
+        let inline = new_blobs.into_inline();
+        let mut response = owned
+            .propose_with_blobs(&command, idempotency.as_ref(), Some(&request_info), &inline)
+            .await?;
 
         if let OwnerResponse::Applied(applied) | OwnerResponse::Counted(applied, _) = &mut response
         {

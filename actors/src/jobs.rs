@@ -8,13 +8,12 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::join_all;
 use protocol::jobs::{self, Assignment, Command, FailureCause, FailureCode, Job, NodeInstance};
-use protocol::peer::{OwnerRequest, OwnerResponse, QueueView, ShardBacklog};
+use protocol::peer::{BlobProposal, OwnerRequest, OwnerResponse, QueueView, ShardBacklog};
 use protocol::tenants::Status;
 use protocol::versions::ProtocolRange;
-use protocol::{Effect, JobId, Reply, TenantId, Time, derived};
+use protocol::{JobId, Reply, TenantId, Time, derived};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use raft::state_machine::StateMachine;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info};
@@ -22,20 +21,24 @@ use tracing::{debug, info};
 use crate::bounded::{BoundedMessage, BoundedRef, MailboxPermit};
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerResult, PendingRequest, send};
+use crate::work::Worker;
 
 pub(crate) mod answers;
 pub(crate) mod backlog;
+pub(crate) mod eager;
 mod fair_queue;
 mod offers;
 mod queue;
 mod shed;
 pub(crate) mod size;
 mod waits;
+mod wake;
 pub(crate) mod workers;
 
 use queue::{Queue, TAKEN_MAX};
 pub use size::{is_too_long, task_documents};
 use waits::WaitTimes;
+pub(crate) use wake::watch;
 pub use workers::{WorkerLoad, WorkerState, Workers};
 
 /// A lease expires when its worker has not reported the task for this long.
@@ -61,6 +64,10 @@ pub(crate) enum Message {
     Wake,
     /// Results of the leases that were proposed for a worker.
     Leased(NodeInstance, Vec<(Key, OwnerResult)>, WaitingWorker),
+    /// The submission of a job whose only task the worker of this node could run now.
+    SubmitSmall(Key, Box<BlobProposal>, oneshot::Sender<OwnerResult>),
+    /// The result of the lease that was proposed with such a submission.
+    LeasedHere(Key, Box<OwnerResult>),
     /// The failed attempt of a lost worker was proposed; the state shows the result.
     AttemptFailed(Key),
     /// Like [`Self::Wake`], at intervals while there is derived work.
@@ -97,6 +104,7 @@ pub(crate) struct State {
     me: ActorRef<BoundedMessage<Message>>,
     owned: Arc<OwnedShard>,
     workers: Workers,
+    local_worker: Worker,
     leases: BTreeMap<Key, Lease>,
     queue: Queue,
     /// Tasks of lost workers, to be leased before all others.
@@ -115,46 +123,29 @@ struct Lease {
     until: Instant,
 }
 
-/// Wakes the coordinator when it may have work, until the coordinator stops.
-pub(crate) fn watch(owned: &OwnedShard, coordinator: BoundedRef<Message>) {
-    let (mut effects, group) = (owned.group.effects(), owned.group.clone());
-    tokio::spawn(async move {
-        let mut ticks = raft::ticks::ticks(INTERVAL);
-        // While no job is open, the timer is off; the effect of a new job turns it on.
-        let mut idle = false;
-        loop {
-            tokio::select! {
-                // Wakes the coordinator once more after the last job has ended.
-                _ = ticks.tick(), if !idle => idle = group.view().jobs.open().next().is_none(),
-                effect = effects.recv() => match effect {
-                    // A missed effect does no harm: the coordinator reads the state.
-                    Ok(Effect::Dispatch) | Err(RecvError::Lagged(_)) => idle = false,
-                    Ok(Effect::Shadowed(_)) => continue,
-                    Err(RecvError::Closed) => return,
-                },
-            }
-            match coordinator.try_send(Message::Wake) {
-                // The mailbox is full: a later tick or effect wakes the coordinator.
-                Ok(()) | Err(crate::bounded::TrySendError::Overloaded { .. }) => {}
-                Err(crate::bounded::TrySendError::Stopped) => return,
-            }
-        }
-    });
-}
-
 impl Actor for JobCoordinatorActor {
     type Msg = BoundedMessage<Message>;
     type State = State;
-    type Arguments = (Arc<OwnedShard>, Workers);
+    type Arguments = (Arc<OwnedShard>, Workers, Worker);
 
     async fn pre_start(
         &self,
         me: ActorRef<Self::Msg>,
-        (owned, workers): Self::Arguments,
+        (owned, workers, local_worker): Self::Arguments,
     ) -> Result<State, ActorProcessingErr> {
         let leases = BTreeMap::new();
         let (queue, orphaned, waits) = (Queue::default(), VecDeque::new(), WaitTimes::default());
-        Ok(State { me, owned, workers, leases, queue, orphaned, waits, checks_offers: false })
+        Ok(State {
+            me,
+            owned,
+            workers,
+            local_worker,
+            leases,
+            queue,
+            orphaned,
+            waits,
+            checks_offers: false,
+        })
     }
 
     async fn handle(
@@ -166,7 +157,16 @@ impl Actor for JobCoordinatorActor {
         let (message, permit) = message.open();
         match message {
             Message::Wake => state.follow_state(),
-            Message::Leased(worker, answers, asker) => state.leased(worker, answers, asker),
+            Message::Leased(worker, answers, asker) => {
+                let tasks = state.leased(worker, answers);
+                if !asker.answer(tasks.clone()) {
+                    tasks.iter().for_each(|task| state.expire(task));
+                }
+            }
+            Message::SubmitSmall(key, submission, reply) => {
+                state.submit_and_lease(key, submission, reply, permit)
+            }
+            Message::LeasedHere(key, answered) => state.leased_here(key, *answered),
             Message::AttemptFailed(key) => state.settled(&[key]),
             Message::CheckOffers => {
                 state.checks_offers = false;
@@ -395,8 +395,7 @@ impl State {
         &mut self,
         worker: NodeInstance,
         answers: Vec<(Key, OwnerResult)>,
-        asker: WaitingWorker,
-    ) {
+    ) -> Vec<Assignment> {
         self.settled(&answers.iter().map(|(key, _)| *key).collect::<Vec<_>>());
         let mut tasks = Vec::new();
         for (key, answered) in answers {
@@ -409,9 +408,7 @@ impl State {
             self.leases.insert(key, Lease { attempt: task.attempt, worker, until });
             tasks.push(task);
         }
-        if !asker.answer(tasks.clone()) {
-            tasks.iter().for_each(|task| self.expire(task));
-        }
+        tasks
     }
 
     /// Releases taken tasks after their proposals were answered. The queue follows the state first: otherwise a task

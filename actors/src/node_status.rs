@@ -171,7 +171,9 @@ impl StatusReporter {
             }
             let Some(envelope) = self.envelope(&load) else { continue };
             let flag = |kind| Envelope::new(kind, self.inner.me.node.0, Bytes::new());
-            let full = self.inner.host.space().is_full().then(|| flag(KIND_DISK_FULL));
+            let host = &self.inner.host;
+            let full = (host.space().is_full() || host.unsynced().has_failed())
+                .then(|| flag(KIND_DISK_FULL));
             let is_due = peers != sent.1 || ocr_sent.elapsed() >= idle::stretched(OCR_REPEAT);
             let ocr =
                 (is_due && self.inner.workers.has_ocr(self.inner.me)).then(|| flag(KIND_HAS_OCR));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base::clock::ShardClock;
 use base::metrics::metrics;
+use bytes::Bytes;
 use protocol::audit::RequestInfo;
 use protocol::command::Encoded;
 use protocol::idempotency::IdempotencyRecord;
@@ -87,8 +88,19 @@ impl OwnedShard {
         idempotency: Option<&IdempotencyRecord>,
         request_info: Option<&RequestInfo>,
     ) -> OwnerResult {
+        self.propose_with_blobs(command, idempotency, request_info, &[]).await
+    }
+
+    /// Like [`Self::propose_idempotent`], with the blobs that travel in the entry.
+    pub(crate) async fn propose_with_blobs(
+        &self,
+        command: &Command,
+        idempotency: Option<&IdempotencyRecord>,
+        request_info: Option<&RequestInfo>,
+        blobs: &[Bytes],
+    ) -> OwnerResult {
         assert!(invalidation_of(command).is_none(), "a change of rights needs an invalidation");
-        self.replicate(command, idempotency, request_info).await
+        self.replicate(command, idempotency, request_info, blobs).await
     }
 
     /// Makes the shard keep accounts and feeds, each as soon as every node can apply the entries.
@@ -101,7 +113,7 @@ impl OwnedShard {
         if is_active || !self.supports_protocol(ProtocolRange::BILLING) {
             return Ok(());
         }
-        let proposal = Encoded::of(self.clock.stamp(), None, &command, None);
+        let proposal = Encoded::of(self.clock.stamp(), None, &command, None, &[]);
         self.group.propose(self.owner.epoch, proposal.map_err(ProposeError::from)?).await?;
         Ok(())
     }
@@ -131,6 +143,7 @@ impl OwnedShard {
         command: &Command,
         idempotency: Option<&IdempotencyRecord>,
         request_info: Option<&RequestInfo>,
+        blobs: &[Bytes],
     ) -> OwnerResult {
         if matches!(command, Command::Tenant(..)) {
             // The first tenant of a new cluster must not work before its account and its feed exist.
@@ -145,8 +158,8 @@ impl OwnedShard {
         metrics().commands.with_label_values(&[origin]).inc();
         let detailed = self.with_details(request_info, command, at.time);
         let request_info = detailed.as_ref().or(request_info);
-        let proposal =
-            Encoded::of(at, idempotency, command, request_info).map_err(ProposeError::from)?;
+        let proposal = Encoded::of(at, idempotency, command, request_info, blobs)
+            .map_err(ProposeError::from)?;
         let timer = metrics().proposal_seconds.start_timer();
         let applied = self.group.propose(self.owner.epoch, proposal).await?;
         timer.observe_duration();

@@ -71,6 +71,7 @@ impl OwnerError {
         let changes = matches!(
             request,
             Propose { .. }
+                | OwnerRequest::ProposeWithBlobs(_)
                 | ChangeDocuments(..)
                 | CompleteTask { .. }
                 | AcquireQuota { .. }

@@ -27,6 +27,7 @@ use crate::owner_request::{OwnerError, OwnerResult, PendingRequest, send};
 use crate::router::{LocalOwner, Router};
 use crate::tenants::{self, TenantActor, Tenants};
 use crate::timers;
+use crate::work::Worker;
 
 /// Requests of one shard that wait or are being replicated, per actor, at most.
 const REQUESTS_MAX: usize = 2048;
@@ -44,6 +45,7 @@ struct Mailboxes {
     limits: RateLimits,
     limit_places: Places,
     jobs: BoundedRef<jobs::Message>,
+    local_worker: Worker,
     documents: DocumentStore,
     indexes: Arc<Indexes>,
 }
@@ -65,7 +67,17 @@ impl LocalOwner for Mailboxes {
                 return answered;
             }
             let (reply, answered) = oneshot::channel();
-            self.deliver(PendingRequest { request: request.clone(), reply })?;
+            let _share;
+            if let OwnerRequest::ProposeWithBlobs(proposal) = request {
+                _share = self.share(proposal.command.tenant().unwrap_or(TenantId::CLUSTER))?;
+                let Some(key) = jobs::eager::task_for(&self.local_worker, &proposal.command) else {
+                    let _place = self.reserve(&self.tenant_places)?;
+                    return jobs::answers::propose_with_blobs(&self.owned, proposal).await;
+                };
+                self.send_to_jobs(jobs::Message::SubmitSmall(key, proposal.clone(), reply))?;
+            } else {
+                self.deliver(PendingRequest { request: request.clone(), reply })?;
+            }
             // The actor is killed when this node loses the group. A change that it had begun may still be committed.
             answered.await.unwrap_or_else(|_| Err(OwnerError::response_lost(self.group, request)))
         })
@@ -143,8 +155,12 @@ impl Mailboxes {
     }
 
     fn deliver_to_jobs(&self, pending: PendingRequest) -> Result<(), OwnerError> {
+        self.send_to_jobs(jobs::Message::Request(pending))
+    }
+
+    fn send_to_jobs(&self, message: jobs::Message) -> Result<(), OwnerError> {
         let group = self.group;
-        self.jobs.try_send(jobs::Message::Request(pending)).map_err(|error| match error {
+        self.jobs.try_send(message).map_err(|error| match error {
             TrySendError::Overloaded { .. } => OwnerError::Overloaded { group },
             TrySendError::Stopped => OwnerError::NotOwner { group, leader: None },
         })
@@ -185,6 +201,7 @@ impl Mailboxes {
             | OwnerRequest::CompleteTask { .. }
             | OwnerRequest::Derive(_)
             | OwnerRequest::CompleteDerived(..)
+            | OwnerRequest::ProposeWithBlobs(_)
             | OwnerRequest::FailTask { .. }
             | OwnerRequest::TaskHeartbeat { .. }
             | OwnerRequest::PollTasks { .. } => self.deliver_to_jobs(request),
@@ -218,6 +235,7 @@ impl Mailboxes {
 pub(crate) struct ShardDeps {
     pub(crate) router: Router,
     pub(crate) workers: Workers,
+    pub(crate) local_worker: Worker,
     pub(crate) key_cache: KeyCache,
     pub(crate) outbox: Outbox,
     pub(crate) documents: DocumentStore,
@@ -267,7 +285,7 @@ impl Actor for ShardSupervisor {
         let group = owned.group.id();
         let limits = start_limits(&me, &owned).await?;
         let tenants = start_tenants(&me, &owned, cause, limits.clone(), deps.key_cache).await?;
-        let jobs = start_jobs(&me, &owned, deps.workers).await?;
+        let jobs = start_jobs(&me, &owned, deps.workers, deps.local_worker.clone()).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(limits::background::run(Arc::clone(&owned), limits.clone()));
         tasks.spawn(tenants::background::follow_plans(Arc::clone(&owned), tenants.clone()));
@@ -283,6 +301,7 @@ impl Actor for ShardSupervisor {
             limits,
             limit_places: Places::new(REQUESTS_MAX),
             jobs,
+            local_worker: deps.local_worker,
             documents: deps.documents,
             indexes: deps.indexes,
         };
@@ -346,8 +365,9 @@ async fn start_jobs(
     supervisor: &ActorRef<NoMessage>,
     owned: &Arc<OwnedShard>,
     workers: Workers,
+    local_worker: Worker,
 ) -> Result<BoundedRef<jobs::Message>, ActorProcessingErr> {
-    let start = (Arc::clone(owned), workers);
+    let start = (Arc::clone(owned), workers, local_worker);
     let (actor, _) =
         Actor::spawn_linked(None, JobCoordinatorActor, start, supervisor.get_cell()).await?;
     let jobs = BoundedRef::new(actor, REQUESTS_MAX);

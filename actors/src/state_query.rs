@@ -173,6 +173,7 @@ impl StateQuery<'_> {
             | OwnerRequest::Search(..)
             | OwnerRequest::Derive(_)
             | OwnerRequest::CompleteDerived(..)
+            | OwnerRequest::ProposeWithBlobs(_)
             | OwnerRequest::FailTask { .. }
             | OwnerRequest::CompleteTask { .. }
             | OwnerRequest::TaskHeartbeat { .. }

@@ -145,7 +145,7 @@ impl System {
         let (fail, failed) = watch::channel(false);
         let start = tree::Start {
             host: Arc::clone(&deps.host),
-            deps: deps.for_shards(&key_cache, &indexes),
+            deps: deps.for_shards(&key_cache, &indexes, &local_worker),
             fail,
         };
         let (supervisor, _) = Actor::spawn(None, NodeSupervisor, start).await?;
@@ -323,13 +323,23 @@ impl SystemDeps {
         })
     }
 
-    fn for_shards(&self, key_cache: &KeyCache, indexes: &Arc<Indexes>) -> ShardDeps {
+    fn for_shards(
+        &self,
+        key_cache: &KeyCache,
+        indexes: &Arc<Indexes>,
+        local_worker: &Worker,
+    ) -> ShardDeps {
         ShardDeps {
             router: self.router.clone(),
             workers: self.workers.clone(),
+            local_worker: local_worker.clone(),
             key_cache: key_cache.clone(),
             outbox: self.outbox.clone(),
-            documents: DocumentStore::new(self.blobs.clone(), Arc::clone(indexes)),
+            documents: DocumentStore::new(
+                self.blobs.clone(),
+                self.workers.clone(),
+                Arc::clone(indexes),
+            ),
             indexes: Arc::clone(indexes),
         }
     }

@@ -12,9 +12,7 @@ use fetch::extract::Extractor;
 use formats::ocr::Tesseract;
 use futures::{StreamExt as _, TryStreamExt as _};
 use inference::ModelIdentity;
-use protocol::jobs::{
-    Assignment, Command, FailureCause, FailureCode, NodeInstance, TaskResult, TaskSpec,
-};
+use protocol::jobs::{Assignment, FailureCause, FailureCode, NodeInstance};
 use protocol::peer::{OwnerRequest, OwnerResponse};
 use protocol::{GroupId, JobId, TenantId};
 use tokio::sync::{Notify, Semaphore};
@@ -25,7 +23,6 @@ use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, Sco
 use crate::indexes::Encoders;
 use crate::jobs::{WorkerLoad, Workers};
 use crate::models::Models;
-use crate::owner_request::OwnerError;
 use crate::router::Router;
 use crate::slots::{Scanned, SlotError, Slots};
 use crate::task_lines;
@@ -36,6 +33,7 @@ mod fetch_policy;
 mod model;
 mod poller;
 mod prefetch;
+mod results;
 pub mod workload;
 
 use prefetch::PrefetchTime;
@@ -57,9 +55,6 @@ const CHUNK_TIME: Duration = Duration::from_millis(100);
 /// Chunks of one task at a time. The next one waits at a slot when one is done, and the slots are not idle while
 /// another task is fetched or stored.
 const CHUNKS_AT_ONCE: usize = 2;
-/// Time for which a result is offered to an owner that does not answer.
-const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
-const OFFER_PAUSE: Duration = Duration::from_millis(200);
 /// Pause before a full slot is tried again.
 const SLOT_PAUSE: Duration = Duration::from_millis(5);
 /// Interval between two heartbeats to the owners of running tasks.
@@ -172,7 +167,7 @@ impl Worker {
     }
 
     /// Starts a task that is leased to this node.
-    fn accept(&self, task: Assignment) {
+    pub(crate) fn accept(&self, task: Assignment) {
         let key = (task.tenant, task.job, task.task);
         let Assignment { attempt, documents, work, .. } = task;
         let pace = work.model.map(|model| self.inner.models.pace(model));
@@ -224,6 +219,19 @@ impl Worker {
         let unmade = running.values().filter(|held| !held.is_finished);
         let left = unmade.map(|held| held.pace.unwrap_or(pace) * held.left);
         fetch_policy::free_capacity(slots, left, asked, self.inner.prefetch_time.time()).min(beyond)
+    }
+
+    pub(crate) fn instance(&self) -> NodeInstance {
+        self.inner.me
+    }
+
+    /// Whether the built-in model needs less than `most` for some documents, and has room that no queued task needs.
+    pub(crate) fn can_start(&self, documents: u32, most: Duration) -> bool {
+        let Inner { me, slots, workers, .. } = &*self.inner;
+        slots.pace().saturating_mul(documents) < most
+            && workers.backlog().waiting().is_empty()
+            && workers.last_report(me.node, WorkerLoad::works) == Some(true)
+            && self.free_capacity(0) > 0
     }
 
     /// Wakes the poller, because there may be room for more tasks.
@@ -283,26 +291,17 @@ impl Worker {
         let workload = self.inner.workloads.of(task.work.kind);
         let workload =
             workload.ok_or_else(|| failed("this node cannot run the type of the job"))?;
-        let workload::Output { lines, counts, next } = workload.run(self, task, documents).await?;
+        let output = workload.run(self, task, documents).await?;
         timer.observe_duration();
-        let _turn = (lines.len() > SMALL_RESULT_BYTES_MAX || next.is_some()).then_some(turn);
+        let _turn =
+            (output.lines.len() > SMALL_RESULT_BYTES_MAX || output.next.is_some()).then_some(turn);
         if began.elapsed() < GATHER_INTERVAL && self.inner.turns.available_permits() == 0 {
             let mut ticks = raft::ticks::ticks(GATHER_INTERVAL);
             // All tasks wait for the same tick. The first one is in the past.
             ticks.tick().await;
             ticks.tick().await;
         }
-        let store = |content| self.store(task, content);
-        let Assignment { tenant, job, task, attempt, .. } = task;
-        let output = store(lines).await?;
-        let result = TaskResult { output, ..counts };
-        let Some((input, documents)) = next else {
-            return Ok(OwnerRequest::CompleteTask { tenant, job, task, attempt, result });
-        };
-        let input = store(input).await?;
-        let next = TaskSpec { input, documents };
-        let command = Command::Continue { job, task, attempt, result, next };
-        Ok(OwnerRequest::propose(Box::new(protocol::Command::Job(tenant, command))))
+        self.completion(task, output).await
     }
 
     /// Returns one result per text, from the result cache or from the slots.
@@ -352,35 +351,6 @@ impl Worker {
         let scans = futures::stream::iter(scans).buffered(CHUNKS_AT_ONCE);
         let scanned: Vec<Vec<Scanned>> = scans.try_collect().await?;
         Ok(scanned.into_iter().flatten().collect())
-    }
-
-    /// Offers the outcome of a task to its owner until the owner accepts or refuses it.
-    async fn offer(&self, group: GroupId, task: Assignment, request: OwnerRequest) {
-        let Assignment { job, task: number, attempt, .. } = task;
-        let deadline = Instant::now() + OFFER_TIMEOUT;
-        while Instant::now() < deadline {
-            match self.inner.router.request(group, request.clone()).await.result {
-                Ok(OwnerResponse::Applied(applied)) => {
-                    let outcome = if applied.outcome.is_ok() { "committed" } else { "refused" };
-                    metrics().task_results.with_label_values(&[outcome]).inc();
-                    match applied.outcome {
-                        Ok(_) => debug!(%job, task = number, attempt, "result committed"),
-                        Err(refusal) => {
-                            info!(%job, task = number, attempt, %refusal, "result refused")
-                        }
-                    }
-                    return;
-                }
-                Ok(_) => return,
-                Err(OwnerError::TooLarge) => return,
-                // It is safe to offer the result again: the first committed one wins.
-                Err(error) => {
-                    debug!(%job, task = number, %error, "result not committed yet");
-                    tokio::time::sleep(OFFER_PAUSE).await;
-                }
-            }
-        }
-        warn!(%job, task = number, "no owner took the result in time");
     }
 
     fn chunk_documents(&self) -> usize {

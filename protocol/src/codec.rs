@@ -9,15 +9,16 @@ use serde::de::DeserializeOwned;
 
 use crate::versions::FRAME as VERSION;
 
+pub(crate) mod byte_string;
 mod extended;
 mod v1;
 
 pub(crate) use extended::{Carrier, extended};
 
-/// Longest frame that is read or written. Frames stay far below it, because documents travel as blobs.
+/// Longest frame that is read or written. Frames stay far below it, because large blobs are sent apart.
 pub const FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
 const HEADER_BYTES: usize = 5;
-/// Initial capacity for a part, enough for most. Parts are copied into a frame soon, which frees the rest.
+/// Initial capacity for a frame or a part, enough for most.
 const PART_BYTES: usize = 384;
 /// Capacity for the header and the first field of a list frame.
 const LIST_HEAD_BYTES: usize = 64;
@@ -39,7 +40,8 @@ pub enum CodecError {
 
 /// Encodes a value as a frame.
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
-    let mut frame = vec![0; HEADER_BYTES];
+    let mut frame = Vec::with_capacity(PART_BYTES);
+    frame.resize(HEADER_BYTES, 0);
     v1::encode_into(value, &mut frame)?;
     sealed(frame)
 }

@@ -1,9 +1,10 @@
 //! The content of the Raft logs: entries, the commands in them, and the replies of the state machine.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::RequestInfo;
-use crate::codec::{self, CodecError};
+use crate::codec::{self, Carrier, CodecError, extended};
 use crate::idempotency::{IdempotencyRecord, OutcomeId};
 use crate::jobs::NodeInstance;
 use crate::keys::{Key, Scope, UsedKey};
@@ -38,25 +39,35 @@ pub struct Entry {
 }
 
 /// A command, the time at which the owner proposed it, and what is stored with it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
     pub at: CommandTime,
     pub idempotency: Option<IdempotencyRecord>,
     pub command: Command,
     /// The HTTP request, for the audit record that the same entry writes.
     pub request_info: Option<Box<RequestInfo>>,
+    /// Small blobs of the command's tenant. Each replica stores them if the command succeeds.
+    pub blobs: Vec<Bytes>,
 }
+
+extended!(Proposal { at, idempotency, command, [request_info + blobs] });
 
 impl Proposal {
     /// Encodes the proposal as a part of a log entry.
     pub fn encode(&self) -> Result<Encoded, CodecError> {
-        Encoded::of(self.at, self.idempotency.as_ref(), &self.command, self.request_info.as_deref())
+        Encoded::of(
+            self.at,
+            self.idempotency.as_ref(),
+            &self.command,
+            self.request_info.as_deref(),
+            &self.blobs,
+        )
     }
 
     /// A proposal without an idempotency key and without an audit record.
     #[must_use]
     pub fn new(at: CommandTime, command: Command) -> Self {
-        Self { at, idempotency: None, command, request_info: None }
+        Self { at, idempotency: None, command, request_info: None, blobs: Vec::new() }
     }
 }
 
@@ -71,8 +82,9 @@ impl Encoded {
         idempotency: Option<&IdempotencyRecord>,
         command: &Command,
         note: Option<&RequestInfo>,
+        blobs: &[Bytes],
     ) -> Result<Self, CodecError> {
-        codec::encode_part(&(at, idempotency, command, note)).map(Self)
+        codec::encode_part(&(at, idempotency, command, Carrier::of(note, &blobs))).map(Self)
     }
 
     /// Length in bytes.

@@ -317,8 +317,10 @@ pub struct Splice {
 /// JSON in a message between nodes. If it is too large for one, it is a blob.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
-    Inline(Vec<u8>),
+    Inline(#[serde(with = "crate::codec::byte_string")] Vec<u8>),
     Stored(Blob),
+    /// In the memory of a node, until its request is answered.
+    Held(crate::NodeId, Blob),
 }
 
 /// The unit of offsets.

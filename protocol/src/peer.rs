@@ -26,6 +26,9 @@ use crate::{
 };
 
 pub mod admission;
+mod proposals;
+
+pub use proposals::{BlobProposal, ChangeRequest};
 
 /// A request to the owner of a Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -180,6 +183,7 @@ pub enum OwnerRequest {
     Derive(Box<derived::Task>),
     /// A worker reports the end of such a task.
     CompleteDerived(derived::Lease, derived::Results),
+    ProposeWithBlobs(Box<BlobProposal>),
 }
 
 impl LimitsView {
@@ -251,7 +255,7 @@ pub enum OwnerResponse {
     DocumentsChanged(Box<OwnerResponse>, documents::Payload),
     DocumentsUnchanged(documents::NotProposed),
     /// The result of a search as JSON.
-    Found(Vec<u8>),
+    Found(#[serde(with = "crate::codec::byte_string")] Vec<u8>),
     Admitted(admission::Room),
     /// The user of a session. The view is the same for all sessions of the user.
     SessionView(Box<KeyView>, Box<Member>),
@@ -262,15 +266,6 @@ pub enum OwnerResponse {
     /// Like [`Self::Tasks`], with tasks of derived work.
     TasksAndDerived(Vec<Assignment>, Vec<(derived::Lease, derived::Task)>, ShardBacklog),
     Derived(derived::Results),
-}
-
-/// Asks the owner of a shard to decide a [`documents::Change`] and to propose it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeRequest {
-    pub change: documents::Payload,
-    pub billing: limits::BillingContext,
-    pub idempotency: Option<IdempotencyRecord>,
-    pub request_info: RequestInfo,
 }
 
 /// Filter of a job list. An empty or missing field is no condition.

@@ -90,6 +90,7 @@ pub struct IndexEntry {
 pub struct Content {
     pub encryption: Encryption,
     /// JSON, encrypted as `encryption` says.
+    #[serde(with = "crate::codec::byte_string")]
     pub body: Vec<u8>,
     pub is_personal: bool,
     pub indexes: Vec<IndexEntry>,

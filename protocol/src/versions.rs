@@ -101,6 +101,8 @@ impl ProtocolRange {
     pub const BLOCKS: u16 = 17;
     /// First version with the operators of filters, pages of hits, releases, and documents that move.
     pub const SCOPES: u16 = 17;
+    /// First version with blobs in log entries, and with payloads that the node of a request holds.
+    pub const INLINE_BLOBS: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

@@ -21,12 +21,15 @@ use crate::state_machine::{ApplyResult, RowChange, StateMachine};
 use crate::types::{
     LogEntry, LogId, Response, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use crate::unsynced::UnsyncedBlobs;
 
 /// Most effects (actions after a commit) that are queued for the owner, which is the leader of the shard. An owner that
 /// lags further must read the whole state again.
 const EFFECTS_MAX: usize = 1024;
 /// A changed row of a paged table counts as this many bytes of the log: a short entry may delete many rows.
 const ROW_BYTES: u64 = 128;
+/// Blobs count with one in so many of their bytes: they lengthen the log, but a checkpoint does not write them.
+const BLOB_PARTS: u64 = 4;
 /// If this many checkpoints are overdue, each entry is delayed by [`DELAY_PER_BYTE`]. Writers then wait for the disk
 /// instead of filling the memory.
 const OVERDUE_MAX: u64 = 2;
@@ -46,6 +49,8 @@ pub struct SharedState {
     /// Bytes of applied entries after which a checkpoint is due.
     log_bytes: u64,
     counts: Arc<SnapshotCounters>,
+    group: GroupId,
+    unsynced: UnsyncedBlobs,
 }
 
 /// Counters of snapshots that were sent and installed.
@@ -100,6 +105,7 @@ impl SharedState {
         loaded: Option<Loaded>,
         map: watch::Sender<Option<Arc<ClusterMap>>>,
         log_bytes: u64,
+        unsynced: UnsyncedBlobs,
     ) -> Self {
         let state = match loaded {
             Some(Loaded { head, machine, .. }) => State {
@@ -124,6 +130,8 @@ impl SharedState {
             checkpoint_due: Arc::default(),
             log_bytes,
             counts: Arc::default(),
+            group,
+            unsynced,
         };
         shared.publish_map();
         shared
@@ -164,6 +172,16 @@ impl SharedState {
         state.has_checkpointer && state.backlog() / OVERDUE_MAX >= self.log_bytes
     }
 
+    /// Makes the blobs of all applied entries durable outside of the log.
+    pub(crate) async fn sync_blobs(&self) -> io::Result<()> {
+        self.unsynced.sync(self.group).await
+    }
+
+    /// The blob store opens after the log was replayed, so the replay must not wait for it.
+    fn has_too_many_blobs(&self) -> bool {
+        self.unsynced.is_full() && self.view().0.has_checkpointer
+    }
+
     /// The number of voters in the applied membership.
     pub(crate) fn voters(&self) -> usize {
         self.view().0.membership.voter_ids().count()
@@ -175,15 +193,21 @@ impl SharedState {
 
     fn apply(&self, id: LogId, bytes: u64, entry: Entry) -> Response {
         let mut state = self.write();
-        let changes = state.machine.apply(id.index, id.committed_leader_id().term, entry);
+        let ApplyResult { applied, effects, blobs } =
+            state.machine.apply(id.index, id.committed_leader_id().term, entry);
         state.applied = Some(id);
-        state.bytes += bytes;
+        let blob_bytes: u64 = blobs.iter().map(|(_, content)| content.len() as u64).sum();
+        state.bytes += bytes - blob_bytes + blob_bytes / BLOB_PARTS;
+        // Under the lock, so that neither a reader nor a checkpoint sees a row without its blob.
+        for (tenant, content) in blobs {
+            self.unsynced.add(self.group, tenant, content);
+        }
         if state.backlog() >= self.log_bytes {
             self.checkpoint_due.notify_one();
         }
         drop(state);
         self.publish_map();
-        let ApplyResult { applied, effects } = changes;
+
         for effect in effects {
             // Followers have no receivers, because only the owner handles effects.
             let _ = self.effects.send(effect);
@@ -308,6 +332,9 @@ impl RaftStateMachine<TypeConfig> for Applier {
             {
                 tokio::time::sleep(DELAY_PER_BYTE * payload.0.len() as u32).await;
             }
+            if self.shared.has_too_many_blobs() {
+                self.shared.unsynced.wait_synced(self.shared.group).await;
+            }
             let response = self.apply_entry(entry)?;
             if let Some(responder) = responder {
                 responder.send(response);
@@ -334,6 +361,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let (shared, checkpoint) = (self.shared.clone(), self.checkpoint.clone());
         let ReceivedSnapshot { staged, loaded } =
             snapshot.into_arrived().map_err(io::Error::other)?;
+        self.shared.unsynced.wait_synced(group).await;
         let installed = tokio::task::spawn_blocking(move || {
             // A checkpoint of the old state must not overwrite the new one.
             let _hold = checkpoint.lock();

@@ -26,6 +26,7 @@ pub mod state_machine;
 pub mod syncs;
 pub mod ticks;
 pub mod types;
+pub mod unsynced;
 pub mod wal;
 
 pub use apply::StateView;

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
-use encryption::Keyring;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -33,8 +32,8 @@ use crate::leader_contact::LeaderContact;
 use crate::log::Log;
 use crate::members::MembershipCounters;
 use crate::network::{Network, Peers};
-use crate::space::Space;
 use crate::types::{Member, Raft};
+use crate::unsynced::UnsyncedBlobs;
 use crate::wal::Wal;
 
 mod damage;
@@ -114,6 +113,7 @@ pub struct NodeHost {
     streams: Arc<SendLimiter>,
     arrivals: Arc<IncomingSnapshots>,
     held_snapshots: HeldSnapshots,
+    unsynced: UnsyncedBlobs,
     /// The cluster's time, for commands of the meta group: they have no time from an owner.
     clock: fn() -> Time,
     groups: RwLock<BTreeMap<GroupId, Group>>,
@@ -166,6 +166,7 @@ impl NodeHost {
             streams: SendLimiter::new(),
             arrivals: Arc::new(IncomingSnapshots::open(&checkpoints, storage.keys.clone())?),
             held_snapshots: HeldSnapshots::default(),
+            unsynced: UnsyncedBlobs::default(),
             storage,
             clock,
             groups: RwLock::default(),
@@ -201,30 +202,6 @@ impl NodeHost {
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.local_node.node
-    }
-
-    /// Longest time between two checkpoints of a group, if any entry was applied.
-    #[must_use]
-    pub fn checkpoint_every(&self) -> Duration {
-        self.storage.every
-    }
-
-    /// The free space on the disk of this node.
-    #[must_use]
-    pub fn space(&self) -> &Space {
-        &self.storage.space
-    }
-
-    /// The keys that encrypt the files of this node.
-    #[must_use]
-    pub fn keys(&self) -> &Keyring {
-        &self.storage.keys
-    }
-
-    /// A directory for temporary states. A start removes those that were left.
-    #[must_use]
-    pub fn staging_dir(&self) -> PathBuf {
-        self.storage.checkpoints()
     }
 
     /// Counters of the membership changes that this node made as a leader.
@@ -341,7 +318,13 @@ impl NodeHost {
         let purged = self.wal.group(group.0).purged().map_or(0, |purged| purged.index);
         checkpoint.check_log_start(purged)?;
         let found = CheckpointStats::from_header(checkpoint.head().as_deref());
-        let shared = SharedState::new(group, loaded, self.map.clone(), self.storage.log_bytes);
+        let shared = SharedState::new(
+            group,
+            loaded,
+            self.map.clone(),
+            self.storage.log_bytes,
+            self.unsynced.clone(),
+        );
         let config = config(self.storage.keep_entries);
         let config = Arc::new(config.map_err(|error| failed(error.to_string()))?);
         let leader_contact = Arc::new(LeaderContact::new());
@@ -368,6 +351,7 @@ impl NodeHost {
             raft,
             permits: Arc::clone(&self.checkpoint_permits),
             every: self.storage.every,
+            keep_entries: self.storage.keep_entries,
             stats: watch::Sender::new(found),
             purge_delay: PurgeDelay::default(),
         });

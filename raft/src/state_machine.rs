@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use protocol::idempotency::IdempotencyRecord;
 use protocol::owner::{Epoch, OpenEpoch, Owner};
 use protocol::versions::ProtocolRange;
@@ -100,6 +101,8 @@ pub struct StateMachine {
 pub struct ApplyResult {
     pub applied: Vec<Applied>,
     pub effects: Vec<Effect>,
+    /// The blobs that came with the successful commands.
+    pub blobs: Vec<(TenantId, Bytes)>,
 }
 
 impl StateMachine {
@@ -153,14 +156,19 @@ impl StateMachine {
     /// Applies one log entry.
     pub fn apply(&mut self, index: u64, term: u64, entry: Entry) -> ApplyResult {
         let mut changes = ApplyResult::default();
-        for proposal in entry.proposals {
+        for mut proposal in entry.proposals {
             self.time = self.time.max(proposal.at.time);
             // The monotonic time of a former owner is ignored.
             let opens = matches!(proposal.command, Command::OpenEpoch(_));
             if opens || entry.epoch == self.epoch() {
                 self.monotonic = self.monotonic.max(proposal.at.monotonic);
             }
+            let blobs = std::mem::take(&mut proposal.blobs);
+            let tenant = proposal.command.tenant().unwrap_or(TenantId::CLUSTER);
             let applied = self.apply_one(index, term, entry.epoch, proposal, &mut changes.effects);
+            if applied.outcome.is_ok() && applied.replayed.is_none() {
+                changes.blobs.extend(blobs.into_iter().map(|content| (tenant, content)));
+            }
             changes.applied.push(applied);
         }
         changes

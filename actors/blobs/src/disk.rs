@@ -21,7 +21,7 @@ use tracing::{info, warn};
 
 use super::index::Index;
 use super::pack;
-use super::writer::{NewBlob, Writer};
+use super::writer::{NewBlob, Purpose, Writer};
 
 mod rewrite;
 
@@ -121,18 +121,39 @@ impl Disk {
 
     /// Like [`Self::write`]; the new blobs share a sync.
     pub(super) async fn write_all(&self, blobs: &[NewBlob]) -> io::Result<()> {
+        self.write_as(blobs, Purpose::New).await
+    }
+
+    /// Like [`Self::write_all`], for blobs that the log has made durable.
+    pub(super) async fn write_acknowledged(&self, blobs: &[NewBlob]) -> io::Result<()> {
+        self.write_as(blobs, Purpose::Acknowledged).await
+    }
+
+    async fn write_as(&self, blobs: &[NewBlob], purpose: Purpose) -> io::Result<()> {
         let Inner { index, writer, .. } = &*self.inner;
         let mut new = Vec::new();
         for blob @ &NewBlob { tenant, digest, ref content } in blobs {
             if !index.claim(tenant, digest) {
-                index.count(tenant, content.len() as u64);
-                base::metrics::metrics().new_blob_bytes.inc_by(content.len() as u64);
                 new.push(blob.clone());
             } else if !matches!(self.read_sound(tenant, digest).await, Ok(Some(_))) {
                 writer.rewrite(tenant, digest, content.clone()).await?;
             }
         }
-        if new.is_empty() { Ok(()) } else { writer.write(new).await }
+        if new.is_empty() {
+            return Ok(());
+        }
+        // A write of acknowledged blobs is repeated until it succeeds, and must count once.
+        let count = || {
+            for NewBlob { tenant, content, .. } in &new {
+                index.count(*tenant, content.len() as u64);
+                base::metrics::metrics().new_blob_bytes.inc_by(content.len() as u64);
+            }
+        };
+        if purpose == Purpose::Acknowledged {
+            return writer.write(new.clone(), purpose).await.inspect(|()| count());
+        }
+        count();
+        writer.write(new, purpose).await
     }
 
     pub(super) fn index(&self) -> Arc<Index> {

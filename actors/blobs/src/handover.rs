@@ -68,7 +68,7 @@ impl Blobs {
         let voters: Vec<NodeId> = placement.stable_replicas().map(|(_, node)| node).collect();
         let answers = join_all(voters.iter().map(|&node| self.missing_on(node, group))).await;
         let needs_none = |missing: &&Vec<(TenantId, Digest)>| {
-            missing.iter().all(|&(tenant, digest)| !self.disk.has(tenant, digest))
+            missing.iter().all(|&(tenant, digest)| !self.has(tenant, digest))
         };
         answers.iter().flatten().filter(needs_none).count() > voters.len() / 2
     }
@@ -98,7 +98,7 @@ impl Blobs {
             let (named, after) = group.view().blobs(cursor);
             self.fetch_missing(id, named.clone(), Pace::Urgent).count().await;
             let names = named.into_iter().map(|(tenant, blob)| (tenant, blob.digest));
-            missing.extend(names.filter(|&(tenant, digest)| !self.disk.has(tenant, digest)));
+            missing.extend(names.filter(|&(tenant, digest)| !self.has(tenant, digest)));
             if missing.len() > MISSING_MAX {
                 return Err("too many blobs are missing".to_owned());
             }

@@ -3,7 +3,7 @@
 //! A write goes to all of these nodes and succeeds when a majority has synced the blob. A read takes the local copy,
 //! or fetches one from another node and stores it here. Every name starts with the tenant. On disk, many blobs share
 //! a file and a sync. Each is encrypted for its name, which detects damage on disk, and the hash detects wrong content
-//! from a peer.
+//! from a peer. Small blobs may travel in the log instead, see [`CommandBlobs`].
 
 use std::io;
 use std::path::Path;
@@ -26,7 +26,9 @@ mod erasure;
 mod error;
 mod gc;
 mod handover;
+mod held;
 mod index;
+mod inline;
 mod lost;
 mod messages;
 mod pack;
@@ -48,6 +50,8 @@ pub use erasure::BlobErasure;
 pub use error::BlobError;
 pub use gc::{OPERATION_MAX, ORPHAN_AGE};
 pub use handover::LeftShards;
+pub use held::PayloadGuard;
+pub use inline::{COMMAND_BYTES_MAX, CommandBlobs, INLINE_BYTES_MAX};
 use messages::{BlobService, NOT_HERE, PEER_TIMEOUT};
 pub use pending::operation;
 pub use repair::BlobWatermarks;
@@ -57,7 +61,7 @@ use writer::NewBlob;
 
 /// Maximum size of a blob: one frame between nodes, less the blob's name.
 pub const BLOB_BYTES_MAX: usize = raft::network::FRAME_BYTES_MAX - 1024;
-/// A read does not queue its copy behind a write that has taken this long.
+/// Neither the copy of a read nor a blob of the log is queued behind a write that has taken this long.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The blobs of this node, and access to those of other nodes.
@@ -70,6 +74,7 @@ pub struct Blobs {
     lost: Arc<lost::LostBlobs>,
     refusals: Arc<share::Refusals>,
     pending: Arc<pending::Pending>,
+    held: Arc<held::HeldPayloads>,
     /// Held by a sweep, an erasure or a change of keys.
     removal_turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -87,9 +92,9 @@ impl Blobs {
     /// Opens the blobs in `dir`, which is created if it is missing.
     pub fn open(dir: &Path, host: Arc<NodeHost>, settings: Settings) -> Result<Self, OpenError> {
         let disk = Disk::open_on(dir, host.space().clone(), host.keys().clone())?;
-        let (lost, refusals, pending, removal_turn) = Default::default();
+        let (lost, refusals, pending, held, removal_turn) = Default::default();
         let batches = Arc::new(Batches::new(Arc::clone(&host), disk.clone()));
-        Ok(Self { host, disk, batches, settings, lost, refusals, pending, removal_turn })
+        Ok(Self { host, disk, batches, settings, lost, refusals, pending, held, removal_turn })
     }
 
     /// Whether the disk of this node takes new content of this size. It is cheap enough for every request.
@@ -138,6 +143,9 @@ impl Blobs {
         tenant: TenantId,
         blob: Blob,
     ) -> Result<Bytes, BlobError> {
+        if let Some(content) = self.host.unsynced().get((tenant, blob.digest)) {
+            return Ok(content);
+        }
         let unreadable = match self.disk.read_sound(tenant, blob.digest).await {
             Ok(Some(content)) => return Ok(content),
             Ok(None) => None,
@@ -213,7 +221,7 @@ impl Blobs {
 
     /// Fetches a blob from another node if this one does not have it.
     async fn ensure_local(&self, group: GroupId, tenant: TenantId, blob: Blob) -> FetchOutcome {
-        if self.disk.mark_used(tenant, blob.digest) {
+        if self.is_unsynced(tenant, blob.digest) || self.disk.mark_used(tenant, blob.digest) {
             return FetchOutcome::Before;
         }
         self.disk.note_missing(tenant, blob.digest);
@@ -244,6 +252,15 @@ impl Blobs {
     #[must_use]
     pub fn service(&self) -> Arc<dyn Service> {
         Arc::new(BlobService(self.clone()))
+    }
+
+    /// Whether this node has a blob, in its packs or in its log.
+    fn has(&self, tenant: TenantId, digest: Digest) -> bool {
+        self.is_unsynced(tenant, digest) || self.disk.has(tenant, digest)
+    }
+
+    fn is_unsynced(&self, tenant: TenantId, digest: Digest) -> bool {
+        self.host.unsynced().get((tenant, digest)).is_some()
     }
 
     fn map(&self) -> Result<Arc<ClusterMap>, BlobError> {

@@ -76,7 +76,7 @@ impl Blobs {
         let suspects = self.lost.groups().get(&group.id()).map(|of| of.suspects.clone());
         let Some(suspects) = suspects else { return };
         let mut missing = suspects.clone();
-        missing.retain(|&(tenant, digest)| !self.disk.has(tenant, digest));
+        missing.retain(|&(tenant, digest)| !self.has(tenant, digest));
         let owned = owners(group, &missing).await;
         let lost: Names = owned.iter().map(|blob| (blob.tenant, blob.digest)).collect();
         let mut groups = self.lost.groups();

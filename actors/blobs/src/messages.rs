@@ -12,7 +12,6 @@ use protocol::{Digest, GroupId, TenantId};
 use raft::network::{Kind, Peer, Service};
 
 use super::Blobs;
-use super::disk::Disk;
 use super::writer::NewBlob;
 
 /// Time limit for a peer to sync or send one blob.
@@ -34,18 +33,25 @@ impl Service for BlobService {
         group: GroupId,
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
+        let blobs = self.0.clone();
         if kind == Kind::BlobsMissing {
-            let blobs = self.0.clone();
             return Box::pin(async move { blobs.list_missing(group).await });
         }
-        let disk = self.0.disk.clone();
-        Box::pin(async move { serve(&disk, kind, body).await })
+        Box::pin(async move { serve(&blobs, kind, body).await })
     }
 }
 
-async fn serve(disk: &Disk, kind: Kind, body: Bytes) -> Result<Bytes, String> {
+async fn serve(
+    Blobs { disk, host, held, .. }: &Blobs,
+    kind: Kind,
+    body: Bytes,
+) -> Result<Bytes, String> {
     if kind == Kind::BlobGet {
         let NewBlob { tenant, digest, .. } = decode_one(body).ok_or(MALFORMED)?;
+        let name = (tenant, digest);
+        if let Some(content) = host.unsynced().get(name).or_else(|| held.get(name)) {
+            return Ok(content);
+        }
         let content = disk.read_sound(tenant, digest).await.map_err(|error| error.to_string())?;
         return content.ok_or_else(|| NOT_HERE.to_owned());
     }

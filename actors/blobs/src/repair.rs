@@ -70,14 +70,17 @@ impl Pace {
 /// The repair task of one replica.
 struct Watcher {
     replica: ReplicaId,
+    /// The snapshots that it had installed. A snapshot skips the blobs in the log, so the repair begins anew.
+    snapshots: u64,
     task: JoinHandle<()>,
 }
 
 impl Blobs {
-    /// Starts the tasks that fetch missing blobs of the local replicas, check them, report lost ones and delete
-    /// unreferenced ones.
+    /// Starts the tasks that store the blobs of log entries, fetch missing blobs of the local replicas, check them,
+    /// report lost ones and delete unreferenced ones.
     pub fn start_keeping(&self) -> BlobWatermarks {
         let watermarks = BlobWatermarks::default();
+        tokio::spawn(self.clone().store_inline());
         tokio::spawn(self.clone().sweep_all());
         tokio::spawn(self.clone().scrub_all());
         tokio::spawn(self.clone().report_lost());
@@ -92,7 +95,11 @@ impl Blobs {
             ticks.tick().await;
             let here = self.host.groups();
             let is_gone = |id: &GroupId, watcher: &mut Watcher| {
-                !here.iter().any(|group| group.id() == *id && group.replica() == watcher.replica)
+                !here.iter().any(|group| {
+                    group.id() == *id
+                        && group.replica() == watcher.replica
+                        && group.snapshot_counts().1 == watcher.snapshots
+                })
             };
             let gone: Vec<_> = watchers.extract_if(.., is_gone).collect();
             for (id, Watcher { task, .. }) in gone {
@@ -104,6 +111,7 @@ impl Blobs {
             for group in here {
                 watchers.entry(group.id()).or_insert_with(|| Watcher {
                     replica: group.replica(),
+                    snapshots: group.snapshot_counts().1,
                     task: tokio::spawn(self.clone().repair_group(group, Arc::clone(&watermarks))),
                 });
             }

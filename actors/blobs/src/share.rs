@@ -11,8 +11,7 @@ use tokio::time::Instant;
 
 use super::Blobs;
 
-/// The share as a multiple of `max_stored_bytes`: the content, the copy in which a large change reaches the owner, and
-/// as much again that was replaced.
+/// The share as a multiple of `max_stored_bytes`: the content, and twice as much that was replaced.
 const LIMITS: u64 = 3;
 /// Added to the share, so that a small limit still allows many edits.
 const EXTRA_BYTES: u64 = 64 << 20;

@@ -67,6 +67,10 @@ impl TenantBlobs {
         match payload {
             Payload::Inline(json) => serde_json::from_slice(json).map_err(invalid),
             Payload::Stored(blob) => self.json(*blob).await,
+            Payload::Held(node, blob) => {
+                let json = self.blobs.held_by(*node, self.tenant, *blob).await?;
+                serde_json::from_slice(&json).map_err(invalid)
+            }
         }
     }
 }

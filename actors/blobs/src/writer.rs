@@ -59,12 +59,21 @@ pub(super) struct NewBlob {
     pub(super) content: Bytes,
 }
 
+/// Why blobs are written. Only new ones are kept out of the reserve of the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    New,
+    /// Their entries stay in the log until they are written.
+    Acknowledged,
+    /// Writes the blobs even if they are already here.
+    Rewrite,
+}
+
 /// A request to write some blobs.
 #[derive(Debug)]
 struct Order {
     blobs: Vec<NewBlob>,
-    /// Writes the blobs even if they are already here.
-    is_rewrite: bool,
+    purpose: Purpose,
     done: oneshot::Sender<io::Result<()>>,
 }
 
@@ -90,11 +99,6 @@ impl Writer {
         Ok(Self { orders: Some(orders), room: Semaphore::new(BATCH_BYTES), thread: Some(thread) })
     }
 
-    /// Stores blobs with one sync; they are durable on return.
-    pub(super) async fn write(&self, blobs: Vec<NewBlob>) -> io::Result<()> {
-        self.order(blobs, false).await
-    }
-
     /// Copies a blob that is already here to the newest pack.
     pub(super) async fn rewrite(
         &self,
@@ -102,7 +106,7 @@ impl Writer {
         digest: Digest,
         content: Bytes,
     ) -> io::Result<()> {
-        self.order(vec![NewBlob { tenant, digest, content }], true).await
+        self.write(vec![NewBlob { tenant, digest, content }], Purpose::Rewrite).await
     }
 
     /// Seals the open pack.
@@ -114,11 +118,12 @@ impl Writer {
         let _ = sealed.await;
     }
 
-    async fn order(&self, blobs: Vec<NewBlob>, is_rewrite: bool) -> io::Result<()> {
+    /// Stores blobs with one sync; they are durable on return.
+    pub(super) async fn write(&self, blobs: Vec<NewBlob>, purpose: Purpose) -> io::Result<()> {
         let ended = || io::Error::other("no more blobs can be written");
         let (done, written) = oneshot::channel();
         let orders = self.orders.as_ref().ok_or_else(ended)?;
-        let order = Order { blobs, is_rewrite, done };
+        let order = Order { blobs, purpose, done };
         let _room = match order.bytes() {
             ..=SMALL_BYTES_MAX => None,
             bytes => self.room.acquire_many(bytes.min(BATCH_BYTES) as u32).await.ok(),
@@ -197,10 +202,9 @@ impl Packer {
     /// Whether the disk has room for an order after the `earlier` bytes of its batch.
     fn fits(&self, order: &Order, earlier: usize) -> bool {
         let bytes = (earlier + order.bytes()) as u64;
-        if order.is_rewrite {
-            self.space.has_room_in_reserve(bytes)
-        } else {
-            self.space.has_room(bytes)
+        match order.purpose {
+            Purpose::New => self.space.has_room(bytes),
+            Purpose::Acknowledged | Purpose::Rewrite => self.space.has_room_in_reserve(bytes),
         }
     }
 
@@ -224,9 +228,9 @@ impl Packer {
 
     fn write(&mut self, batch: &[Order]) -> io::Result<()> {
         let mut seen = BTreeSet::new();
-        let all = batch.iter().flat_map(|order| order.blobs.iter().zip(repeat(order.is_rewrite)));
-        let new = all.filter(|&(&NewBlob { tenant, digest, .. }, is_rewrite)| {
-            let is_new = is_rewrite || !self.index.claim(tenant, digest);
+        let all = batch.iter().flat_map(|order| order.blobs.iter().zip(repeat(order.purpose)));
+        let new = all.filter(|&(&NewBlob { tenant, digest, .. }, purpose)| {
+            let is_new = purpose == Purpose::Rewrite || !self.index.claim(tenant, digest);
             is_new && seen.insert((tenant, digest))
         });
         // Only this thread encrypts, so the keys in a pack never get older.

@@ -4,7 +4,7 @@
 use api::documents::{BatchResult, RedlineResult, StoredDocument, WriteStatus};
 use base::grant::Grant;
 use base::shares::{Busy, Pool};
-use blobs::{BlobError, Blobs};
+use blobs::{BlobError, Blobs, CommandBlobs};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::codec::CodecError;
@@ -222,6 +222,7 @@ pub(super) struct Decider<'a> {
     /// `None` for a change that was found to store nothing.
     pub(super) grant: Option<Grant>,
     pub(super) blobs: &'a Blobs,
+    pub(super) new_blobs: &'a CommandBlobs<'a>,
     pub(super) memory: &'a Pool,
     pub(super) author: &'a str,
     /// `None` for an API key or an operator.

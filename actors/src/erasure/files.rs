@@ -65,6 +65,8 @@ impl Erasure {
     pub(super) async fn erase(&self, tenants: Tenants) -> Result<Arc<ClusterMap>, FileError> {
         let map = self.current_map().await?;
         let groups = self.groups_of(&map, &tenants)?;
+        // A late entry would bring deleted content into the new log.
+        self.await_operations(&map, &tenants, Silence::Ignored).await;
         self.rewrite_states(&groups).await?;
         self.deps.indexes.erase(tenants.as_ref()).await?;
         self.remove_leftovers(&map).await?;

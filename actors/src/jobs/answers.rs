@@ -1,15 +1,18 @@
 //! Answers requests about jobs from the state of the shard, and proposes the changes that they ask for.
 
 use base::metrics::metrics;
+use bytes::Bytes;
+use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
 use protocol::idempotency::IdempotencyRecord;
 use protocol::jobs::{self, Command, Counts, FailureCause, TaskResult, TaskState};
-use protocol::peer::{OwnerRequest, OwnerResponse, QueueView};
+use protocol::peer::{BlobProposal, OwnerRequest, OwnerResponse, QueueView};
 use protocol::versions::ProtocolRange;
 use protocol::{JobId, Refusal, Reply, TenantId};
 use raft::state_machine::StateMachine;
 use tracing::info;
 
+use crate::admission;
 use crate::limits::fit;
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerError, OwnerResult};
@@ -21,7 +24,7 @@ type Attempt = (TenantId, JobId, u32, u32);
 
 pub(super) async fn answer(owned: &OwnedShard, request: OwnerRequest) -> OwnerResult {
     if let OwnerRequest::Propose { command, idempotency, request_info } = request {
-        return propose(owned, &command, idempotency.as_ref(), request_info.as_deref()).await;
+        return propose(owned, &command, idempotency.as_ref(), request_info.as_deref(), &[]).await;
     }
     if let OwnerRequest::CompleteTask { tenant, job, task, attempt, result } = request {
         return finish(owned, (tenant, job, task, attempt), result).await;
@@ -32,12 +35,46 @@ pub(super) async fn answer(owned: &OwnedShard, request: OwnerRequest) -> OwnerRe
     owned.read(&request).await
 }
 
+/// Proposes a submission or a result, and keeps its blobs out of the log if the state refuses them.
+pub(crate) async fn propose_with_blobs(owned: &OwnedShard, proposal: &BlobProposal) -> OwnerResult {
+    let BlobProposal { command, idempotency, request_info, blobs } = proposal;
+    // The replica that has admitted the job may be behind.
+    if let Some((tenant, demand)) = demand_of(proposal)
+        && let refused @ OwnerResponse::Refused(_) =
+            admission::decide(owned, tenant, &demand).await?
+    {
+        return Ok(refused);
+    }
+    // The job may have been erased.
+    let has_ended = matches!(command.job(), Some((&tenant, &Command::Complete { job, .. }))
+        if owned.group.view().jobs.get_open(tenant, job).is_none());
+    let blobs = if has_ended { &[] } else { blobs.as_slice() };
+    propose(owned, command, idempotency.as_ref(), request_info.as_deref(), blobs).await
+}
+
+fn demand_of(proposal: &BlobProposal) -> Option<(TenantId, Demand)> {
+    let (tenant, Command::EnqueueWithDetails { profile, spec, tasks, billing, .. }) =
+        proposal.command.job()?
+    else {
+        return None;
+    };
+    let demand = Demand {
+        payer: Payer::Request(*billing),
+        units: tasks.iter().map(|task| u64::from(task.documents)).sum(),
+        bytes: tasks.iter().map(|task| task.input.bytes).sum(),
+        idempotency: proposal.idempotency.clone(),
+        ..Demand::of_job(profile, spec)
+    };
+    Some((*tenant, demand))
+}
+
 /// Proposes a command after the checks of the owner, and counts the job if the command ended it.
 async fn propose(
     owned: &OwnedShard,
     command: &protocol::Command,
     idempotency: Option<&IdempotencyRecord>,
     note: Option<&RequestInfo>,
+    blobs: &[Bytes],
 ) -> OwnerResult {
     if let Some(refusal) = fit::refuse(owned, command, idempotency).await? {
         return Ok(OwnerResponse::Refused(refusal));
@@ -55,8 +92,12 @@ async fn propose(
         let view = owned.group.view();
         view.jobs.get_open(tenant, job).is_some()
     });
-    let answered = owned.propose_idempotent(command, idempotency, note).await;
-    if let protocol::Command::Job(tenant, Command::Continue { job, .. }) = command {
+    let answered = owned.propose_with_blobs(command, idempotency, note, blobs).await;
+    if let protocol::Command::Job(
+        tenant,
+        Command::Continue { job, .. } | Command::Complete { job, .. },
+    ) = command
+    {
         note_end_of(owned, *tenant, *job, &answered);
     }
     if let (Some((tenant, _)), Ok(OwnerResponse::Applied(applied))) = (cancelled, &answered)

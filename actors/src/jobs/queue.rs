@@ -27,7 +27,7 @@ const FETCHING_MAX: usize = 4;
 pub(super) const TAKEN_MAX: usize = 64;
 const SLOT_TASKS_MAX: u32 = 32;
 /// A longer text counts as several documents when the time of a task is estimated.
-const DOCUMENT_BYTES: u64 = 512;
+pub(super) const DOCUMENT_BYTES: u64 = 512;
 
 /// Identifies a job in the shard.
 type Name = (TenantId, JobId);
@@ -138,6 +138,24 @@ impl Queue {
             room = room.saturating_sub(slot_time(key, pace, view).unwrap_or(TASK_TIME_LEAST));
         }
         tasks
+    }
+
+    /// Takes the task of a job that is being submitted, if it is the next of its tenant and fewer than `most` are taken.
+    pub(super) fn take_new(
+        &mut self,
+        key: Key,
+        most: usize,
+        view: &StateMachine,
+        now: Time,
+    ) -> bool {
+        self.follow(view, now);
+        let empty = TenantQueue::default();
+        let lane = self.lanes.get(&key.0).unwrap_or(&empty);
+        let has_room =
+            view.tenants.get(key.0).is_some_and(|it| lane.room(it, now, &self.taken) > 0);
+        let is_next = lane.old.iter().all(|&(_, job)| self.taken.contains(&(key.0, job, 0)))
+            && lane.free.0 == lane.old.len();
+        has_room && is_next && self.taken.len() < most && self.taken.insert(key)
     }
 
     /// Releases a taken task: the state has its lease, or will not get it.

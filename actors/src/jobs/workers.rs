@@ -219,8 +219,14 @@ impl Workers {
     /// Average time for which a document holds a slot, over the nodes that take tasks; zero if unknown.
     #[must_use]
     pub fn pace(&self) -> Duration {
-        let loads = self.near_loads();
-        let working = || loads.values().filter(|load| load.works());
+        let is_near = self.is_near();
+        let loads = self.inner.loads.lock().unwrap_or_else(|_| std::process::abort());
+        let working = || {
+            let fresh = loads
+                .iter()
+                .filter(|(node, (_, _, at))| is_near(**node) && self.is_fresh(**node, *at));
+            fresh.map(|(_, (_, load, _))| load).filter(|load| load.works())
+        };
         let rate: f64 = working().map(WorkerLoad::documents_per_s).sum();
         let slots: f64 = working().map(|load| f64::from(load.slots.max(1))).sum();
         if rate > 0.0 { Duration::from_secs_f64(slots / rate) } else { Duration::ZERO }

@@ -41,7 +41,7 @@ pub(super) async fn propose(
     idempotency: Option<&IdempotencyRecord>,
     request_info: Option<&RequestInfo>,
 ) -> OwnerResult {
-    let answered = owned.replicate(command, idempotency, request_info).await;
+    let answered = owned.replicate(command, idempotency, request_info, &[]).await;
     let Some(invalidation) = invalidation_of(command) else { return answered };
     match &answered {
         // Also after a refusal or a repeated request: the first one may not have been acknowledged.

@@ -340,7 +340,7 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         Err(_) => warn!("shutdown timeout: requests in flight aborted"),
     }
     if let Some(auditor) = auditor {
-        auditor.drain(AUDIT_DRAIN).await;
+        tokio::join!(auditor.drain(AUDIT_DRAIN), system.key_cache.drain());
     }
     transport.stop().await;
     outcome

@@ -39,11 +39,13 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 fn an_entry_of_encoded_proposals_is_the_entry() {
     for count in [0, 1, 2, 300] {
-        let one = entry(Command::DigestMarker).proposals.remove(0);
+        let mut one = entry(Command::DigestMarker).proposals.remove(0);
+        one.blobs = vec!["text".into(); count % 3];
         assert_eq!(one.encode().unwrap().as_ref(), encode_part(&one).unwrap());
         let whole = Entry { epoch: Epoch(u64::MAX), proposals: vec![one; count] };
         let parts: Vec<_> = whole.proposals.iter().map(|one| one.encode().unwrap()).collect();
         assert_eq!(Entry::encode(whole.epoch, &parts), encode(&whole));
+        assert_eq!(decode(&encode(&whole).unwrap()), Ok(whole));
     }
 }
 

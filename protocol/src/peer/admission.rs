@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::extended;
 use crate::idempotency::IdempotencyRecord;
-use crate::jobs::Priority;
+use crate::jobs::{JobProfile, JobSpec, Priority};
 use crate::limits::BillingContext;
 use crate::prices::Meter;
 pub use crate::records::Upload;
@@ -32,6 +32,19 @@ pub struct Demand {
 }
 
 extended!(Demand { payer, units, price_percent, priority, bytes, [idempotency + meter] });
+
+impl Demand {
+    /// The demand of a job, without its amounts.
+    #[must_use]
+    pub fn of_job(profile: &JobProfile, spec: &JobSpec) -> Self {
+        Self {
+            price_percent: profile.price_percent.into(),
+            priority: Some(spec.priority),
+            meter: Some(profile.kind.meter()),
+            ..Self::default()
+        }
+    }
+}
 
 /// Selects the limits that apply to a [`Demand`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,12 @@
 //! Decides when checkpoints are written, and purges the log behind them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tracing::{debug, error};
@@ -20,6 +22,8 @@ const SLICE: usize = 256;
 /// Under load, the log is purged only after this many bytes, however often checkpoints are written: a peer that is
 /// behind the log needs a snapshot of the whole history.
 const PURGE_BYTES: u64 = 16 << 20;
+/// The log keeps fewer entries than `keep_entries` if they are larger than this on average.
+const KEPT_ENTRY_BYTES: u64 = 64 << 10;
 /// Most purges in a row that are left out while a snapshot is sent to a peer. The peer
 /// continues with the log after the snapshot, and would otherwise need another snapshot.
 const PURGE_DELAYS_MAX: u32 = 64;
@@ -65,6 +69,8 @@ pub(crate) struct Checkpointer {
     /// Shared by all groups of the node.
     pub(crate) permits: Arc<Semaphore>,
     pub(crate) every: Duration,
+    /// See [`crate::node::Storage::keep_entries`].
+    pub(crate) keep_entries: u64,
     pub(crate) stats: watch::Sender<CheckpointStats>,
     pub(crate) purge_delay: PurgeDelay,
 }
@@ -90,6 +96,30 @@ impl PurgeDelay {
     }
 }
 
+/// The size of the log between recent checkpoints.
+#[derive(Debug, Default)]
+struct KeptLog {
+    /// The index of each checkpoint, and the bytes of the entries since the one before.
+    spans: VecDeque<(u64, u64)>,
+    bytes: u64,
+    /// The entries up to this index are beyond the size that is kept.
+    surplus: u64,
+}
+
+impl KeptLog {
+    fn add(&mut self, index: u64, bytes: u64, bytes_max: u64) {
+        self.spans.push_back((index, bytes));
+        self.bytes += bytes;
+        while let Some(&(index, bytes)) = self.spans.front()
+            && self.bytes - bytes >= bytes_max
+        {
+            self.spans.pop_front();
+            self.bytes -= bytes;
+            self.surplus = index;
+        }
+    }
+}
+
 impl Checkpointer {
     /// Runs until the Raft core of the replica ends.
     pub(crate) async fn run(self: Arc<Self>) {
@@ -99,6 +129,7 @@ impl Checkpointer {
         let mut ended = self.raft.server_metrics();
         let mut verify_at = Instant::now() + VERIFY_AFTER * (group.0 + 1);
         let mut unpurged_bytes = 0;
+        let mut kept = KeptLog::default();
         self.shared.begin_checkpoints();
         loop {
             if Instant::now() >= verify_at {
@@ -106,17 +137,25 @@ impl Checkpointer {
                 let checkpoint = self.checkpoint.clone();
                 tokio::spawn(async move { checkpoint.verify().await });
             }
-            tokio::select! {
-                bytes = self.shared.checkpoint_due() => unpurged_bytes += bytes,
-                () = tokio::time::sleep(wait) => unpurged_bytes = PURGE_BYTES,
+            let bytes = tokio::select! {
+                bytes = self.shared.checkpoint_due() => Some(bytes),
+                () = tokio::time::sleep(wait) => None,
                 // An error means that the Raft core has ended.
                 () = async { while ended.changed().await.is_ok() {} } => return,
-            }
+            };
+            unpurged_bytes += bytes.unwrap_or(PURGE_BYTES);
             wait = match self.turn().await {
                 Ok(()) => {
+                    if let Some(bytes) = bytes {
+                        kept.add(
+                            self.stats.borrow().index,
+                            bytes,
+                            self.keep_entries.saturating_mul(KEPT_ENTRY_BYTES),
+                        );
+                    }
                     if unpurged_bytes >= PURGE_BYTES {
                         unpurged_bytes = 0;
-                        self.purge().await;
+                        self.purge(kept.surplus).await;
                     }
                     self.every
                 }
@@ -136,6 +175,8 @@ impl Checkpointer {
 
     /// The same; with `is_whole`, all rows go to a new file.
     pub(crate) async fn write_in_turn(self: &Arc<Self>, is_whole: bool) -> Result<(), String> {
+        // A blob store that fails must neither keep the turn from other groups nor make this file suspect.
+        self.shared.sync_blobs().await.map_err(|error| error.to_string())?;
         let _one_of_few = self.permits.acquire().await.map_err(|closed| closed.to_string())?;
         let writer = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || writer.write(is_whole)).await;
@@ -153,13 +194,17 @@ impl Checkpointer {
     }
 
     /// Purges the log behind the checkpoint, unless Raft knows this checkpoint already.
-    async fn purge(&self) {
+    async fn purge(&self, surplus: u64) {
         let known = self.raft.metrics().borrow_watched().snapshot;
         let is_new = self.checkpoint.head().map(|head| head.applied) > known;
         if !is_new || self.purge_delay.is_needed(self.shared.counts()) {
             return;
         }
-        if let Err(error) = self.raft.trigger().snapshot().await {
+        let purged = async {
+            self.raft.trigger().snapshot().await?;
+            if surplus > 0 { self.raft.trigger().purge_log(surplus).await } else { Ok(()) }
+        };
+        if let Err(error) = purged.await {
             debug!(group = %self.checkpoint.group(), %error, "log not purged");
         }
     }
@@ -176,6 +221,9 @@ impl Checkpointer {
             self.stats.send_modify(|figures| figures.at = began);
             return Ok(());
         };
+        // A start does not apply the entries of a checkpoint again.
+        let synced = Handle::current().block_on(self.shared.sync_blobs());
+        synced.map_err(|cause| self.checkpoint.failure(cause.into()))?;
         let (index, before) = (head.applied.index, self.checkpoint.written());
         let mut rows = 0;
         let bytes = self.checkpoint.write(head, whole, || {
@@ -201,6 +249,16 @@ impl Checkpointer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_log_keeps_the_newest_spans_that_reach_its_size() {
+        let mut kept = KeptLog::default();
+        let surplus = [(10, 60), (20, 60), (30, 60), (40, 500)].map(|(index, bytes)| {
+            kept.add(index, bytes, 100);
+            kept.surplus
+        });
+        assert_eq!(surplus, [0, 0, 10, 30]);
+    }
 
     #[test]
     fn the_log_is_kept_while_a_peer_takes_a_state_and_not_for_ever() {

@@ -71,7 +71,11 @@ impl NodeHost {
         if let Some(owner) = leadership.owned {
             let at = meta.view().time.max((self.clock)());
             let nodes::MetaProposal { command, idempotency, request_info } = request.clone();
-            let proposal = Proposal { at: CommandTime::at(at), idempotency, command, request_info };
+            let proposal = Proposal {
+                idempotency,
+                request_info,
+                ..Proposal::new(CommandTime::at(at), command)
+            };
             return meta.propose(owner.epoch, proposal.encode()?).await;
         }
         let leader = leadership.leader.filter(|&leader| leader != self.local_node.node);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use encryption::Keyring;
 
+use super::NodeHost;
 use crate::space::Space;
+use crate::unsynced::UnsyncedBlobs;
 
 /// Where checkpoints are written, and how often.
 #[derive(Debug, Clone)]
@@ -41,6 +43,38 @@ impl Storage {
 
     pub(super) fn checkpoints(&self) -> PathBuf {
         checkpoints(&self.data)
+    }
+}
+
+impl NodeHost {
+    /// Longest time between two checkpoints of a group, if any entry was applied.
+    #[must_use]
+    pub fn checkpoint_every(&self) -> Duration {
+        self.storage.every
+    }
+
+    /// The free space on the disk of this node.
+    #[must_use]
+    pub fn space(&self) -> &Space {
+        &self.storage.space
+    }
+
+    /// The keys that encrypt the files of this node.
+    #[must_use]
+    pub fn keys(&self) -> &Keyring {
+        &self.storage.keys
+    }
+
+    /// A directory for temporary states. A start removes those that were left.
+    #[must_use]
+    pub fn staging_dir(&self) -> PathBuf {
+        self.storage.checkpoints()
+    }
+
+    /// The blobs of applied entries that wait for the blob store.
+    #[must_use]
+    pub fn unsynced(&self) -> &UnsyncedBlobs {
+        &self.unsynced
     }
 }
 

@@ -20,6 +20,9 @@ use super::{
     record_index::RecordLocation,
 };
 
+/// The few entries of idle groups do not keep a segment that is otherwise purged.
+const NEARLY_EMPTY_PARTS: u64 = 128;
+
 /// A live record that must be moved to the end of the log.
 struct Move {
     group: Arc<Group>,
@@ -61,6 +64,8 @@ impl Committer {
             || self.tail.oldest < self.tail.table.first_kept.load(Ordering::SeqCst)
             || lag > self.tail.options.lag_segments
                 && live.bytes <= u64::from(self.tail.options.segment_bytes) / 4
+            || lag > 1
+                && live.bytes <= u64::from(self.tail.options.segment_bytes) / NEARLY_EMPTY_PARTS
             || self.makes_room(live.bytes)
     }
 

@@ -116,7 +116,7 @@ impl Decider<'_> {
             .transpose()?
         {
             Some(encoded) => Layout::Read {
-                blocks: self.blobs.put(self.grant()?, encoded).await?,
+                blocks: self.new_blobs.put(self.grant()?, encoded.into()).await?,
                 source: reading.source.clone(),
             },
             None => Layout::Inferred,

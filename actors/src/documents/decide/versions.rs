@@ -23,7 +23,7 @@ use crate::documents::edit::{self, Unfit};
 use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
 
-/// The hash of such a text takes less time than the switch to another thread.
+/// The hash of such a text, or one replacement in it, takes less time than the switch to another thread.
 const INLINE_BYTES_MAX: usize = 4 << 10;
 
 /// A document after a change, and the writes that store it.
@@ -244,9 +244,11 @@ impl Decider<'_> {
         };
         // A short text may get long replacements at many places.
         let bytes = old.len() + changes.iter().map(|(_, new)| new.len()).sum::<usize>();
+        let is_short = bytes <= INLINE_BYTES_MAX && changes.len() == 1;
         let edit =
             move || edit::redline(&old, &changes, unit, base).map(|new| (new.text == old, new));
-        let (is_same, edited) = match compute(bytes, edit).await? {
+        let outcome = if is_short { edit() } else { compute(bytes, edit).await? };
+        let (is_same, edited) = match outcome {
             Ok(outcome) => outcome,
             Err(unfit) => return refused(unfit),
         };
@@ -365,13 +367,13 @@ impl Decider<'_> {
         } else {
             Either::Right(ok(hash()))
         };
-        let blob = self.blobs.put(self.grant()?, content).await?;
+        let blob = self.new_blobs.put(self.grant()?, content).await?;
         Ok(Text { blob, characters, sha256: sha256.await? })
     }
 
     async fn put_json(&self, value: Option<&impl Serialize>) -> Result<Option<Blob>, Failure> {
         let Some(value) = value else { return Ok(None) };
-        Ok(Some(self.blobs.put_json(self.grant()?, value).await?))
+        Ok(Some(self.new_blobs.put(self.grant()?, serde_json::to_vec(value)?.into()).await?))
     }
 
     /// Fails if the document got the required version while the change waited for its lock. The client repeats it.

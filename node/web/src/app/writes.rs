@@ -1,13 +1,14 @@
 //! Writes through the owner of a group, each with the type of its reply, and their HTTP responses.
 
 use axum::Json;
+use axum::body::Bytes;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use protocol::audit::RequestInfo;
 use protocol::documents::{Denial, NotProposed, Payload};
 use protocol::keys::Scope;
-use protocol::peer::{ChangeRequest, LimitsView, OwnerRequest, OwnerResponse};
+use protocol::peer::{BlobProposal, ChangeRequest, LimitsView, OwnerRequest, OwnerResponse};
 use protocol::records::Transaction;
 use protocol::{Applied, Command, GroupId, NodeId, Outcome, Refusal, Reply, TenantId, nodes};
 use raft::boxed;
@@ -51,6 +52,30 @@ impl App {
         let request =
             OwnerRequest::Propose { command: Box::new(command), idempotency, request_info };
         let proposed = self.request_group(group, request).await.and_then(Proposed::of);
+        self.release_claim(claim, proposed.as_ref()).await;
+        proposed
+    }
+
+    /// Proposes the submission of a job, with the blobs that travel in its log entry.
+    #[boxed]
+    pub async fn propose_job(
+        &self,
+        tenant: TenantId,
+        command: Command,
+        blobs: Vec<Bytes>,
+        write: &IdempotentWrite,
+    ) -> Result<Proposed, Problem> {
+        if blobs.is_empty() {
+            return self.propose(tenant, command, write, None, StatusCode::ACCEPTED).await;
+        }
+        let idempotency = self.idempotency_record(write, None)?;
+        let claim = self.claim(write, idempotency.as_ref()).await?;
+        let request_info = write.audit_info(StatusCode::ACCEPTED);
+        let proposal = Box::new(BlobProposal { command, idempotency, request_info, blobs });
+        let proposed = self
+            .request(tenant, OwnerRequest::ProposeWithBlobs(proposal))
+            .await
+            .and_then(Proposed::of);
         self.release_claim(claim, proposed.as_ref()).await;
         proposed
     }

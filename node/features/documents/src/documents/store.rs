@@ -27,7 +27,7 @@ use web::reads::{self, Fetched};
 use web::replies::first_response_gone;
 use web::served::Served;
 
-/// A larger change reaches the owner as a blob, because all requests to a node share a window of 8 MiB.
+/// The owner fetches a larger change from this node, because all requests to a node share a window of 8 MiB.
 const CHANGE_INLINE_MAX: usize = 32 << 10;
 
 /// A page of decoded records.
@@ -140,15 +140,15 @@ pub async fn change_documents(
     };
     let json = serde_json::to_vec(&change).map_err(internal)?;
     drop(change);
-    let change = if json.len() <= CHANGE_INLINE_MAX {
+    let (change, _guard) = if json.len() <= CHANGE_INLINE_MAX {
         // The owner admits the change before it stores anything.
         if !stores_nothing {
             app.check_disk(demand.bytes)?;
         }
-        Payload::Inline(json)
+        (Payload::Inline(json), Default::default())
     } else {
         match caller.admit(app, write, demand).await? {
-            Admitted::Work(grant) => Payload::Stored(app.system.blobs.put(grant, json).await?),
+            Admitted::Work(grant) => app.system.blobs.hold(grant, json.into()).await?,
             Admitted::Repeated(first) => {
                 let changed = first_result(app, caller.tenant, &first).await?;
                 return Ok((*first, changed));
@@ -195,7 +195,8 @@ pub async fn store_batch(
         Admitted::Work(grant) => grant,
         Admitted::Repeated(first) => return first_result(app, tenant, &first).await.map(ids),
     };
-    let change = Payload::Stored(app.system.blobs.put_json(grant, &change).await?);
+    let json = serde_json::to_vec(&change).map_err(internal)?;
+    let (change, _guard) = app.system.blobs.hold(grant, json.into()).await?;
     let request_info = write.request_info().clone();
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
     let ProposedChange { proposed, result } = app.propose_change(tenant, request, write).await?;
@@ -210,7 +211,8 @@ pub(super) async fn change_as_system(
     change: &Change,
     request_info: RequestInfo,
 ) -> Result<(), Problem> {
-    let change = Payload::Stored(app.system.blobs.put_json(grant, change).await?);
+    let json = serde_json::to_vec(change).map_err(internal)?;
+    let (change, _guard) = app.system.blobs.hold(grant, json.into()).await?;
     let write = IdempotentWrite::of_system(grant.tenant(), String::new(), request_info.clone());
     let request = Box::new(ChangeRequest {
         change,

@@ -7,7 +7,7 @@ use actors::task_lines::{self, Document};
 use api::anonymize::AnonymizeOptions;
 use axum::http::{HeaderValue, StatusCode};
 use base::grant::Grant;
-use blobs::BlobError;
+use blobs::{BlobError, CommandBlobs};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use protocol::admission::Demand;
@@ -75,7 +75,12 @@ pub async fn submit(app: App, caller: Caller<JOBS_WRITE>, body: Json<Submit>) ->
         Admitted::Work(grant) => grant,
         Admitted::Repeated(first) => return submitted(&app, caller.tenant, *first),
     };
-    let prepared = match checked.store(&app, &caller, grant).await {
+    let system = &app.system;
+    let blobs = match checked.unique_key {
+        Some(_) => system.blobs.before_command(),
+        None => system.blobs.for_command(caller.tenant, |node| system.workers.is_full(node)),
+    };
+    let prepared = match checked.store(&app, &caller, grant, blobs).await {
         Ok(prepared) => prepared,
         Err(problem) => return replayed(&app, caller.tenant, &write, problem).await,
     };
@@ -117,11 +122,8 @@ impl Submit {
             self.documents.iter().map(|document| document.id.len() + document.content.len());
         Demand {
             units: (self.documents.len() + files) as u64,
-            price_percent: self.profile.price_percent.into(),
-            priority: Some(self.spec.priority),
-            meter: Some(self.profile.kind.meter()),
             bytes: texts.sum::<usize>() as u64,
-            ..Demand::default()
+            ..Demand::of_job(&self.profile, &self.spec)
         }
     }
 
@@ -133,7 +135,10 @@ impl Submit {
         grant: Grant,
     ) -> Result<Prepared, Problem> {
         caller.check_size(self.documents.len(), 0)?;
-        self.checked(app, caller).await?.store(app, caller, grant).await
+        self.checked(app, caller)
+            .await?
+            .store(app, caller, grant, app.system.blobs.before_command())
+            .await
     }
 
     /// Chooses the model, and refuses a job that cannot run.
@@ -165,13 +170,21 @@ impl Submit {
         app: &App,
         caller: &Caller<S>,
         grant: Grant,
+        blobs: CommandBlobs<'_>,
     ) -> Result<Prepared, Problem> {
         let demand = self.demand();
         let Self { profile, mut documents, inputs, spec, unique_key, anonymize, .. } = self;
         let Some(mut inputs) = inputs else {
             documents.iter_mut().for_each(|document| document.anonymize.clone_from(&anonymize));
-            let tasks = store(app, grant, documents, &spec, profile.kind).await?;
-            return Ok(Prepared { profile, spec, tasks, unique_key, files: ReadFiles::default() });
+            let tasks = store(app, grant, &blobs, documents, &spec, profile.kind).await?;
+            return Ok(Prepared {
+                profile,
+                spec,
+                tasks,
+                unique_key,
+                files: ReadFiles::default(),
+                inline: blobs.into_inline(),
+            });
         };
         inputs.anonymize = anonymize;
         let size =
@@ -188,7 +201,7 @@ impl Submit {
             caller.count_request(app).await?;
         }
         let tasks = read.store(admitted?).await?;
-        Ok(Prepared { profile, spec, tasks, unique_key, files })
+        Ok(Prepared { profile, spec, tasks, unique_key, files, inline: Vec::new() })
     }
 }
 
@@ -200,6 +213,8 @@ pub struct Prepared {
     pub tasks: Vec<TaskSpec>,
     unique_key: Option<UniqueKey>,
     pub files: ReadFiles,
+    /// The inputs that travel in the log entry. Only a job without files and without a unique key has any.
+    inline: Vec<Bytes>,
 }
 
 impl Prepared {
@@ -228,6 +243,7 @@ impl Prepared {
         let ReadFiles { completed, changes: Changes { main, others, contents, .. }, .. } =
             std::mem::take(&mut self.files);
         let unique_key = self.unique_key.take();
+        let inline = std::mem::take(&mut self.inline);
         let tenant = caller.tenant;
         let command = self.command(app, id, billing);
         let written = if let Some(key) = unique_key {
@@ -235,7 +251,7 @@ impl Prepared {
             key.commit(app, tenant, id, (main, &contents), write).await
         } else if main.writes.is_empty() {
             let command = protocol::Command::Job(tenant, command);
-            app.propose(tenant, command, write, None, StatusCode::ACCEPTED).await?.written()
+            app.propose_job(tenant, command, inline, write).await?.written()
         } else {
             let main = Transaction { admission: Admission::Job(command), ..main };
             contents.commit(app, tenant, main, Some(write)).await
@@ -280,11 +296,11 @@ pub fn callback_secret(app: &App, tenant: TenantId, job: &Job) -> Result<Option<
     app.callback_secret(tenant, job.lifecycle.profile().callback_url.as_deref())
 }
 
-/// Splits the documents into tasks and stores each as a blob. Content never enters the log, and the job is
-/// acknowledged only when a quorum has its blobs.
+/// Splits the documents into tasks and stores each as a blob.
 async fn store(
     app: &App,
     grant: Grant,
+    blobs: &CommandBlobs<'_>,
     documents: Vec<Document>,
     spec: &JobSpec,
     kind: JobType,
@@ -304,7 +320,7 @@ async fn store(
     }
     drop(documents);
     let puts = inputs.into_iter().map(|(documents, content)| async move {
-        let input = app.system.blobs.put(grant, content).await?;
+        let input = blobs.put(grant, content).await?;
         Ok::<_, BlobError>(TaskSpec { input, documents })
     });
     let mut stored = futures::stream::iter(puts).buffered(BLOBS_AT_ONCE);
