@@ -149,6 +149,8 @@ impl Contest<'_> {
             rounds.push(vec![sample.context(server.name())?]);
         }
         self.report(&format!("load {} to {documents}", self.loaded), &rounds);
+        let verdicts = judge(&mut self.servers[0], texts.len(), &query).await?;
+        self.report(&format!("verdicts {} to {documents}", self.loaded), &[vec![verdicts]]);
         self.loaded = documents;
         Ok(())
     }
@@ -220,11 +222,21 @@ async fn load(
         server.add(first + at * batch, texts).await?;
         seen.success(since.elapsed());
     }
-    server.finish_load().await?;
-    find(server, query).await?;
+    server.finish_load(query).await?;
     let sample = seen.sample(begin.elapsed());
     let cpu_ms = cpu_when_quiet(server).await? - before;
     Ok(Sample { ops: texts.len() as u64, cpu_ms, ..sample })
+}
+
+/// The derived work that skep begins at the first search for passages: it scans all new documents for attacks.
+async fn judge(skep: &mut Server, documents: usize, query: &str) -> Result<Sample> {
+    skep.connect().await?;
+    let before = skep.cpu_ms()?;
+    let begin = Instant::now();
+    let mut seen = Seen::default();
+    seen.success(find(skep, query).await?);
+    let cpu_ms = cpu_when_quiet(skep).await? - before;
+    Ok(Sample { ops: documents as u64, cpu_ms, ..seen.sample(begin.elapsed()) })
 }
 
 async fn search(server: &mut Server, queries: &[String]) -> Result<Sample> {

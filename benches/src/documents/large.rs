@@ -24,7 +24,7 @@ use crate::texts::corpus::Corpus;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Lines of progress during the load.
 const REPORTS: usize = 10;
-const P99_MS_MAX: f64 = 50.0;
+const P99_MS_MAX: f64 = 20.0;
 
 /// Options of this benchmark.
 #[derive(Debug, Args)]
@@ -76,7 +76,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     line(&format!("{}; disk {} MiB", memory_of(pid)?, usage.total_mib()));
     let mut claims = Claims::default();
     let seen = format!("{:.2} ms", after.p99_ms);
-    claims.hold("p99 of searches after the load under 50 ms", after.p99_ms < P99_MS_MAX, &seen);
+    claims.hold("p99 of searches after the load under 20 ms", after.p99_ms < P99_MS_MAX, &seen);
     node.skep.stop().await?;
     claims.judge()
 }

@@ -1,6 +1,6 @@
 //! One node of skep with a tenant without limits, and the requests for its documents.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::load::{Connection, request};
 use crate::skep::{Limits, Skep};
@@ -71,6 +71,17 @@ impl Session {
 
     pub(super) async fn search(&mut self, query: &str) -> Result<()> {
         self.post("POST /v1/search", &format!(r#"{{"query":"{query}","mode":"text"}}"#)).await
+    }
+
+    /// A search for occurrences, which waits for the index and starts no derived work.
+    pub(super) async fn find_words(&mut self, words: &str) -> Result<()> {
+        let route = format!("GET /v1/documents/search?limit=1&q={}", words.replace(' ', "+"));
+        self.connection.succeed(&request(&route, &self.address, Some(&self.key), None)).await?;
+        ensure!(
+            !self.connection.strings("data", "document_id")?.is_empty(),
+            "{route} found nothing"
+        );
+        Ok(())
     }
 
     /// The passages that the last search found.

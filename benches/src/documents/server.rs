@@ -52,9 +52,9 @@ impl Server {
     }
 
     /// Makes the added documents ready for searches. A search of skep waits for them by itself.
-    pub(super) async fn finish_load(&mut self) -> Result<()> {
+    pub(super) async fn finish_load(&mut self, query: &str) -> Result<()> {
         match self {
-            Server::Skep(_) => Ok(()),
+            Server::Skep(node) => node.session.find_words(query).await,
             Server::Postgres(postgres) => postgres.vacuum().await,
             Server::Meilisearch(meilisearch) => meilisearch.wait_for_tasks().await,
         }
