@@ -123,13 +123,19 @@ fn pages(keys: &Keyring, checkpoint: &[u8]) -> Vec<u8> {
     (1..).zip(stored.chunks(PAGE_BYTES + Keyring::OVERHEAD)).filter_map(page).flatten().collect()
 }
 
-/// The terms of the dictionary with which a file begins. It is an automaton, in which no word stands as it is written.
+/// The terms of all dictionaries of a file. Each is an automaton, in which no word stands as it is written.
 fn terms(file: &[u8]) -> Option<Vec<u8>> {
-    // An automaton ends with the address of its root, which lies before 16 bytes of footer.
-    let is_end = |&end: &usize| file[end - 8..end] == (end as u64 - 17).to_le_bytes();
-    let end = (33..=file.len()).find(is_end)?;
-    let dictionary = tantivy_fst::Map::from_bytes(file[..end].to_vec()).ok()?;
-    Some(dictionary.stream().into_byte_keys().join(&b' '))
+    let empty = tantivy_fst::MapBuilder::memory().into_inner().ok()?;
+    file.starts_with(&empty[..16]).then_some(())?;
+    // An automaton begins like the empty one, and ends with the address of its root, which lies before 16 bytes of footer.
+    let dictionary = |end: usize| {
+        let root = usize::from_le_bytes(*file[..end].last_chunk()?);
+        let start = end.checked_sub(root.checked_add(17)?).filter(|_| root >= 16)?;
+        file[start..].starts_with(&file[..16]).then_some(())?;
+        tantivy_fst::Map::from_bytes(file[start..end].to_vec()).ok()
+    };
+    let all = (33..=file.len()).filter_map(dictionary).flat_map(|it| it.stream().into_byte_keys());
+    Some(Vec::from_iter(all).join(&b' ')).filter(|terms| !terms.is_empty())
 }
 
 fn whole_file(keys: &Keyring, path: &Path) -> Option<Vec<u8>> {
