@@ -120,3 +120,55 @@ async fn a_price_a_slot_a_key_or_an_audited_hit_is_committed_before_the_response
     })
     .await;
 }
+
+#[tier::api]
+async fn a_search_without_an_entry_sees_the_last_write_through_another_node() {
+    on_shared_nodes(async |cluster| {
+        let home = &tenant_on(cluster, "searching-fresh", json!({})).await?;
+        let found = async |node: usize| -> Result<Value> {
+            let page = search(home)?.send(&cluster.url(node % 3)).await?.ok(200)?;
+            Ok(page["data"][0]["document_id"].clone())
+        };
+        for node in 0..3 {
+            let lease = json!({"text": format!("The rent of house {node} is due.")});
+            let stored =
+                call(cluster, node, &home.key, "POST", "/v1/documents", Some(&lease)).await?;
+            let id = text(&stored.ok(201)?, "id")?;
+            same("after the write", found(node + 1).await?, json!(id))?;
+            let target = format!("/v1/documents/{id}");
+            let deleted = call(cluster, node, &home.key, "DELETE", &target, None).await?;
+            ensure!(deleted.status < 300, "{}", deleted.text());
+            same("after the deletion", found(node + 1).await?, Value::Null)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+/// Stops a node while it answers searches, and leaves it stopped.
+pub(super) async fn a_stop_loses_no_record_and_no_count(cluster: &Cluster) -> Result<()> {
+    const BEFORE: u64 = 5;
+    cluster.wait_whole().await?;
+    let home = &tenant_on(cluster, "searching-stopped", json!({"per_day": 1000})).await?;
+    let owner = cluster.clients_of(&home.key)?.usage().await?.meta.owner;
+    let follower = (owner.and_then(|id| cluster.index_of(&id)).context("no owner")? + 1) % 3;
+    let (sent, url) = (search(home)?, cluster.url(follower));
+    for _ in 0..BEFORE {
+        sent.send(&url).await?.ok(200)?;
+    }
+    let searching = async {
+        let mut answered = BEFORE;
+        // One page of the audit has to hold the records.
+        while answered < 200 && sent.send(&url).await.is_ok_and(|it| it.status == 200) {
+            answered += 1;
+        }
+        answered
+    };
+    let (answered, stopped) = tokio::join!(searching, cluster.stop(follower));
+    stopped?;
+    let all = records(cluster, home).await?;
+    let requests: BTreeSet<_> = all.iter().map(|it| it["request_id"].to_string()).collect();
+    same("audited requests", requests.len() as u64, answered)?;
+    let wanted = counts(&[("requests", answered), ("searches", answered)]);
+    same("meters", meters(cluster, home).await?, wanted)
+}

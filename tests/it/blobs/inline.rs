@@ -13,7 +13,9 @@ use tests::{Cluster, Options};
 use crate::backup::{WITHIN, job_ends};
 use crate::cluster::{node, wait};
 use crate::shares::{send_as, store};
-use crate::stage::{NODES, account, call, eventually, listen, on_three_nodes, same, text};
+use crate::stage::{
+    NODES, account, call, eventually, listen, on_shared_nodes, on_three_nodes, same, text,
+};
 
 const BATCH: &str = "/v1/documents/batch";
 /// A busy host may spoil some tries, so only most of them must succeed.
@@ -39,6 +41,42 @@ async fn small_writes_take_one_round_and_reach_every_replica() {
         a_large_batch_is_stored_once(cluster).await.context("a large batch")?;
         a_full_follower_keeps_its_log(cluster).await.context("a full follower")?;
         a_drained_owner_gets_no_job(cluster).await.context("a drain")
+    })
+    .await;
+}
+
+#[tier::api]
+async fn texts_around_the_limits_of_an_entry_are_read_at_once_on_every_node() {
+    // An entry takes blobs of up to this size, and four of the largest.
+    const MOST: usize = 16 << 10;
+    on_shared_nodes(async |cluster| {
+        let key = &cluster.tenant()?.api_key;
+        let batches = [
+            vec![MOST - 1],
+            vec![MOST],
+            vec![MOST + 1],
+            vec![MOST; 4],
+            vec![MOST, MOST + 1, MOST, MOST, MOST, 3],
+        ];
+        for (batch, sizes) in batches.into_iter().enumerate() {
+            let mut documents = Vec::new();
+            for (number, size) in sizes.into_iter().enumerate() {
+                let content = format!("{batch}{}{number}", " ".repeat(size - 2));
+                documents.push(json!({"text": content}));
+            }
+            let body = json!({"documents": documents});
+            let stored = post(cluster, batch % NODES, BATCH, body).await?.ok(200)?;
+            let results = stored["documents"].as_array().context("no results")?;
+            same("results", results.len(), documents.len())?;
+            for (row, document) in results.iter().zip(&documents) {
+                let target = format!("/v1/documents/{}?text=true", text(row, "id")?);
+                for i in 0..NODES {
+                    let read = call(cluster, i, key, "GET", &target, None).await?.ok(200)?;
+                    ensure!(read["text"] == document["text"], "batch {batch} differs on node {i}");
+                }
+            }
+        }
+        Ok(())
     })
     .await;
 }

@@ -154,6 +154,29 @@ fn pages_have_each_passage_once_in_all_modes() {
     }
 }
 
+#[test]
+fn equal_scores_are_paged_by_key_across_segments_and_uncommitted_texts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut index = open(&dir);
+    // Each part has some keys of each page. The last one is not committed.
+    for part in 0..3 {
+        for key in (part..3_600_u64).step_by(3) {
+            index.insert(key, Analysed::new("", ["rent fee", "roof fee"][key as usize % 2]));
+        }
+        if part < 2 {
+            index.commit().unwrap();
+        }
+    }
+    let (keywords, hidden) = (Keyword::all("rent fee"), HashSet::new());
+    let mut keys = Vec::new();
+    for skip in (0..120).step_by(20) {
+        let page = Page { skip, ..Page::first(20) };
+        let found = rank(&index.without(&hidden), &keywords, None, page, &|| false);
+        keys.extend(found.unwrap().unwrap().hits.iter().map(|hit| hit.passage.key));
+    }
+    assert_eq!(keys, Vec::from_iter((0..240_u64).step_by(2)));
+}
+
 /// An index without a commit scores every passage.
 #[test]
 fn skipping_changes_no_hit_and_no_score_at_any_step_of_a_commit() {

@@ -87,6 +87,11 @@ impl Bench {
         keys.iter().map(|&(_, job, task)| (job.0, task)).collect()
     }
 
+    /// Takes the task of a job that is being submitted.
+    fn take_new(&mut self, tenant: u128, job: u128) -> bool {
+        self.queue.take_new((TenantId(tenant), JobId(job), 0), TAKEN_MAX, &self.machine, self.now)
+    }
+
     fn waiting(&mut self) -> ShardBacklog {
         self.queue.follow(&self.machine, self.now);
         self.queue.waiting(&self.machine, self.now)
@@ -205,6 +210,28 @@ fn no_more_of_a_tenant_runs_than_it_may() {
     bench.queue.follow(&bench.machine, bench.now);
     bench.queue.take(1, Duration::MAX, &bench.machine, bench.now);
     assert_eq!(bench.waiting(), ShardBacklog::default(), "what is taken waits no more");
+}
+
+#[test]
+fn leases_of_new_jobs_count_for_max_running_before_their_commit() {
+    let mut bench = Bench::new();
+    bench.tenant(1, 1, Override::Limit(2));
+    assert_eq!([1, 2, 3].map(|job| bench.take_new(1, job)), [true, true, false]);
+    // The first submission was refused.
+    bench.queue.settled((TenantId(1), JobId(1), 0));
+    assert_eq!([4, 5].map(|job| bench.take_new(1, job)), [true, false]);
+}
+
+#[test]
+fn a_new_job_passes_no_queued_task_of_its_tenant() {
+    let mut bench = Bench::new();
+    bench.tenant(1, 1, Override::Unlimited);
+    bench.submit(1, 1, &[16, 16], JobSpec::default());
+    for task in 0..2 {
+        assert!(!bench.take_new(1, 2), "task {task} is queued");
+        assert_eq!(bench.lease(1), [(1, task)]);
+    }
+    assert!(bench.take_new(1, 2));
 }
 
 #[test]
