@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use axum::http::Request;
 use futures::future::try_join_all;
 use rustls::version::TLS12;
+use serde_json::{Value, json};
 use tests::certificates::{Authority, Connect, first, replace, shown};
 use tests::raw::{Response, send_bytes, send_over};
 use tests::{Cluster, Options, Probe, until};
@@ -17,7 +18,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::stage::{NODES, Shared, same};
+use crate::stage::{NODES, Shared, same, text};
 
 /// The node must use new files after this time.
 const RELOADED_WITHIN: Duration = Duration::from_secs(5);
@@ -308,6 +309,46 @@ async fn every_node_serves_http2() {
             try_join_all(requests).await?;
             connection.abort();
         }
+        Ok(())
+    })
+    .await;
+}
+
+/// The first search of a key asks the owner for quota. One of the delays ends it meanwhile.
+#[tier::api]
+async fn a_search_that_its_client_resets_leaves_the_quota_of_its_key_usable() {
+    on_shared_site(async |Site { cluster, home }| {
+        let connect = Connect { protocol: "h2", ..Connect::trusting(&home.nodes.pem) };
+        let (send, connection) =
+            h2::client::handshake(connect.to(port(cluster, 0)?).await?).await?;
+        let connection = tokio::spawn(connection);
+        let post = async |key: &str, path: &str, body: Value| -> Result<Value> {
+            let request = Request::post(format!("https://localhost{path}"))
+                .header("authorization", format!("Bearer {key}"))
+                .header("content-type", "application/json");
+            let (response, mut sent) =
+                send.clone().ready().await?.send_request(request.body(())?, false)?;
+            sent.send_data(body.to_string().into(), true)?;
+            let response = response.await?;
+            ensure!(response.status().is_success(), "{path}: {}", response.status());
+            let mut received = response.into_body();
+            let mut json = Vec::new();
+            while let Some(part) = received.data().await {
+                json.extend(part?);
+            }
+            Ok(serde_json::from_slice(&json)?)
+        };
+        for delay_ms in [2, 4, 8, 16, 32] {
+            let name = format!("reset-{delay_ms}");
+            let overrides = json!({"per_day": 9_000, "concurrency": null});
+            let tenant = json!({"name": name, "plan": "enterprise", "overrides": overrides});
+            let key = &text(&post(cluster.admin_key()?, "/v1/tenants", tenant).await?, "api_key")?;
+            post(key, "/v1/documents", json!({"text": "The rent is due."})).await?;
+            let search = post(key, "/v1/search", json!({"query": "rent"}));
+            tokio::time::timeout(Duration::from_millis(delay_ms), search).await.ok().transpose()?;
+            post(key, "/v1/limits/check", json!({})).await?;
+        }
+        connection.abort();
         Ok(())
     })
     .await;

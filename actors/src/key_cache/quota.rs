@@ -198,7 +198,12 @@ impl KeyCache {
         // Registered before the lock is tried, so that no end of a request is missed.
         asked.as_mut().enable();
         if key.try_lock_quota() {
-            return self.request_quota(key, units).await;
+            // In a task of its own, because a client that hangs up must leave neither the lock nor a batch behind.
+            let key_cache = self.clone();
+            let locked = Arc::clone(key);
+            let request =
+                tokio::spawn(async move { key_cache.request_quota(&locked, units).await });
+            return request.await.unwrap_or(Err(OwnerError::Unknown { group: key.lease.group }));
         }
         // The caller checks again, after a timeout too.
         let _ = tokio::time::timeout_at(deadline, asked).await;
