@@ -17,6 +17,7 @@ use tracing::info;
 use crate::checkpoint::staging::ReceivedSnapshot;
 use crate::checkpoint::stream::SnapshotSource;
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, Loaded, Reader};
+use crate::log::Log;
 use crate::state_machine::{ApplyResult, RowChange, StateMachine};
 use crate::types::{
     LogEntry, LogId, Response, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
@@ -74,6 +75,8 @@ struct State {
     membership: StoredMembership,
     /// Bytes of entries that were applied since the last checkpoint began, see [`SharedState::freeze`].
     bytes: u64,
+    /// The part of these that a checkpoint is not due for, see [`BLOB_PARTS`].
+    uncounted_bytes: u64,
     /// Whether checkpoints are being written. False while the log is replayed at start-up: delaying entries would not
     /// bring a checkpoint sooner then.
     has_checkpointer: bool,
@@ -82,7 +85,8 @@ struct State {
 impl State {
     /// The size of what the next checkpoint saves.
     fn backlog(&self) -> u64 {
-        self.bytes.max(self.machine.changed_paged_rows() as u64 * ROW_BYTES)
+        (self.bytes - self.uncounted_bytes)
+            .max(self.machine.changed_paged_rows() as u64 * ROW_BYTES)
     }
 }
 
@@ -113,6 +117,7 @@ impl SharedState {
                 applied: Some(head.applied),
                 membership: head.membership,
                 bytes: 0,
+                uncounted_bytes: 0,
                 has_checkpointer: false,
             },
             None => State {
@@ -120,6 +125,7 @@ impl SharedState {
                 applied: None,
                 membership: StoredMembership::default(),
                 bytes: 0,
+                uncounted_bytes: 0,
                 has_checkpointer: false,
             },
         };
@@ -197,7 +203,8 @@ impl SharedState {
             state.machine.apply(id.index, id.committed_leader_id().term, entry);
         state.applied = Some(id);
         let blob_bytes: u64 = blobs.iter().map(|(_, content)| content.len() as u64).sum();
-        state.bytes += bytes - blob_bytes + blob_bytes / BLOB_PARTS;
+        state.bytes += bytes;
+        state.uncounted_bytes += blob_bytes - blob_bytes / BLOB_PARTS;
         // Under the lock, so that neither a reader nor a checkpoint sees a row without its blob.
         for (tenant, content) in blobs {
             self.unsynced.add(self.group, tenant, content);
@@ -247,6 +254,7 @@ impl SharedState {
             state.machine.change_all();
         }
         state.bytes = 0;
+        state.uncounted_bytes = 0;
         let scalars = state.machine.freeze();
         let (group, replica) = (checkpoint.group(), checkpoint.replica());
         Some(CheckpointHeader::new(group, replica, applied, state.membership.clone(), scalars))
@@ -269,6 +277,7 @@ impl SharedState {
         state.applied = Some(head.applied);
         state.membership = head.membership;
         state.bytes = 0;
+        state.uncounted_bytes = 0;
         drop(state);
         self.publish_map();
     }
@@ -280,12 +289,30 @@ pub struct Applier {
     shared: SharedState,
     checkpoint: Checkpoint,
     outgoing: SnapshotSource,
+    log: Log,
 }
 
 impl Applier {
-    pub(crate) fn new(shared: SharedState, checkpoint: Checkpoint) -> Self {
+    pub(crate) fn new(shared: SharedState, checkpoint: Checkpoint, log: Log) -> Self {
         let outgoing = SnapshotSource::new(checkpoint.clone(), Arc::clone(shared.counts()));
-        Self { shared, checkpoint, outgoing }
+        Self { shared, checkpoint, outgoing, log }
+    }
+
+    /// Syncs the blobs of the entries that a snapshot replaces. This replica may be one of the majority that has
+    /// acknowledged such an entry, even if it never applied it.
+    async fn sync_replaced_blobs(&self, snapshot: Option<LogId>) {
+        let SharedState { group, unsynced, .. } = &self.shared;
+        let mut next = self.shared.view().0.applied.map_or(0, |id| id.index + 1);
+        let end = snapshot.map_or(0, |id| id.index + 1);
+        loop {
+            let (blobs, after) = self.log.blobs(next..end);
+            for (tenant, content) in blobs {
+                unsynced.add(*group, tenant, content);
+            }
+            unsynced.wait_synced(*group).await;
+            let Some(after) = after else { return };
+            next = after;
+        }
     }
 
     fn apply_entry(&self, entry: LogEntry) -> Result<Response, io::Error> {
@@ -361,7 +388,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let (shared, checkpoint) = (self.shared.clone(), self.checkpoint.clone());
         let ReceivedSnapshot { staged, loaded } =
             snapshot.into_arrived().map_err(io::Error::other)?;
-        self.shared.unsynced.wait_synced(group).await;
+        self.sync_replaced_blobs(meta.last_log_id).await;
         let installed = tokio::task::spawn_blocking(move || {
             // A checkpoint of the old state must not overwrite the new one.
             let _hold = checkpoint.lock();

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 
 use bytes::Bytes;
 use encryption::{Keyring, Undecryptable};
@@ -10,7 +10,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::vote::leader_id_std::CommittedLeaderId;
-use protocol::{GroupId, codec};
+use protocol::{Entry, GroupId, TenantId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -71,6 +71,25 @@ impl Log {
         }
         let entries = self.log.read(from..to, bytes_max).map_err(io::Error::other)?;
         entries.into_iter().map(|entry| self.read_entry(entry)).collect()
+    }
+
+    /// The blobs in the first entries of a range, and the index after these entries; `None` if there are none.
+    pub(crate) fn blobs(&self, wanted: Range<u64>) -> (Vec<(TenantId, Bytes)>, Option<u64>) {
+        let span = self.log.span();
+        // A conflict may cut the log meanwhile. Those entries were never committed.
+        let entries =
+            self.entries(wanted.start.max(span.start), wanted.end.min(span.end), READ_BYTES_MAX);
+        let entries = entries.unwrap_or_default();
+        let mut blobs = Vec::new();
+        for entry in &entries {
+            let EntryPayload::Normal(payload) = &entry.payload else { continue };
+            for proposal in codec::decode(&payload.0).into_iter().flat_map(|it: Entry| it.proposals)
+            {
+                let tenant = proposal.command.tenant().unwrap_or(TenantId::CLUSTER);
+                blobs.extend(proposal.blobs.into_iter().map(|content| (tenant, content)));
+            }
+        }
+        (blobs, entries.last().map(|entry| entry.log_id.index + 1))
     }
 
     pub(crate) fn write_entry(&self, entry: &LogEntry) -> Result<wal::Entry, io::Error> {
@@ -212,6 +231,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 #[cfg(test)]
 mod tests {
     use protocol::codec::CodecError;
+    use protocol::{Command, CommandTime, Proposal, Time};
 
     use super::*;
     use crate::types::Payload;
@@ -226,6 +246,23 @@ mod tests {
         });
         accepted.await.unwrap();
         synced.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn the_blobs_of_unapplied_entries_are_found_within_the_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let (wal, _) = wal::Wal::open(dir.path()).unwrap();
+        let log = Log::new(wal.group(1), Keyring::random());
+        log.log.host(1).await.unwrap();
+        for (index, content) in [(1, "applied"), (2, "acknowledged")] {
+            let command = Command::Transact(TenantId(7), Box::default());
+            let mut proposal = Proposal::new(CommandTime::at(Time::default()), command);
+            proposal.blobs.push(content.into());
+            let entry = Entry { epoch: Default::default(), proposals: vec![proposal] };
+            append(&log, index, codec::encode(&entry).unwrap()).await;
+        }
+        assert_eq!(log.blobs(2..900), (vec![(TenantId(7), "acknowledged".into())], Some(3)));
+        assert_eq!(log.blobs(3..900), (Vec::new(), None));
     }
 
     #[tokio::test]

@@ -332,7 +332,7 @@ impl NodeHost {
         let network =
             Network::new(peers, streams, group, shared.clone(), Arc::clone(&leader_contact));
         readable(&log, group)?;
-        let applier = Applier::new(shared.clone(), checkpoint.clone());
+        let applier = Applier::new(shared.clone(), checkpoint.clone(), log.clone());
         let raft = Raft::new(replica.0, config, network, log, applier)
             .await
             .map_err(|error| failed(error.to_string()))?;

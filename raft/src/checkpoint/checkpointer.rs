@@ -75,6 +75,15 @@ pub(crate) struct Checkpointer {
     pub(crate) purge_delay: PurgeDelay,
 }
 
+/// Why a checkpoint was not written.
+#[derive(Debug, thiserror::Error)]
+enum WriteError {
+    #[error(transparent)]
+    Blobs(std::io::Error),
+    #[error(transparent)]
+    File(#[from] CheckpointError),
+}
+
 /// Delays the purging of the log while a peer receives a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct PurgeDelay {
@@ -183,6 +192,8 @@ impl Checkpointer {
         let failure = match written {
             _ if self.checkpoint.is_retired() => return Ok(()),
             Ok(Ok(())) => return Ok(()),
+            // The file is untouched, and the next checkpoint takes the frozen rows.
+            Ok(Err(WriteError::Blobs(error))) if !is_whole => return Err(error.to_string()),
             Ok(Err(error)) => error.to_string(),
             // The runtime is shutting down, and drops this task next.
             Err(cancelled) if cancelled.is_cancelled() => return std::future::pending().await,
@@ -210,7 +221,7 @@ impl Checkpointer {
     }
 
     /// Writes a checkpoint if there is anything to write. Blocks.
-    fn write(&self, is_whole: bool) -> Result<(), CheckpointError> {
+    fn write(&self, is_whole: bool) -> Result<(), WriteError> {
         let began = Instant::now();
         let whole = is_whole || self.checkpoint.is_suspect();
         let _hold = self.checkpoint.lock();
@@ -222,8 +233,7 @@ impl Checkpointer {
             return Ok(());
         };
         // A start does not apply the entries of a checkpoint again.
-        let synced = Handle::current().block_on(self.shared.sync_blobs());
-        synced.map_err(|cause| self.checkpoint.failure(cause.into()))?;
+        Handle::current().block_on(self.shared.sync_blobs()).map_err(WriteError::Blobs)?;
         let (index, before) = (head.applied.index, self.checkpoint.written());
         let mut rows = 0;
         let bytes = self.checkpoint.write(head, whole, || {

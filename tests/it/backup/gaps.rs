@@ -135,6 +135,8 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
     same("damaged blobs", flip_bit_in_blobs(&old.data(0), "flat 2")?, 1)?;
     old.restart(0).await?;
     let named = format!("document {lost} of {}", old.tenant()?.id);
+    // The backup begins while the log has the only copy of this text.
+    let last = store(&old, "The rent of flat 4 is paid.").await?;
     let ended = against(&old, &["cluster", "backup", "--wait"]).await?;
     ensure!(ended.code == Some(0) && ended.stdout.contains(&format!("lost: {named}")), "{ended:?}");
     let backup = old.admin(0)?.backups().await?.body.data.pop().context("no backup")?;
@@ -142,6 +144,8 @@ async fn a_text_that_is_lost_everywhere_is_named_and_the_rest_is_restored() -> R
 
     let cluster = revived(old, to.path(), &[], options(to.path())).await?;
     send(&cluster, &format!("GET /v1/documents/{kept}?text=true"), json!(null)).await?;
+    let last = send(&cluster, &format!("GET /v1/documents/{last}?text=true"), json!(null)).await?;
+    same("the last text", text(&last, "text")?.as_str(), "The rent of flat 4 is paid.")?;
     same("lost blobs of the next backup", back_up(&cluster, 0).await?.lost_blobs, 1)?;
     let key = &cluster.tenant()?.api_key;
     let target = format!("/v1/documents/{lost}?text=true");
