@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::grant::Grant;
 use base::metrics::metrics;
 use base::shares::Pool;
-use blobs::{BlobError, Blobs, COMMAND_BYTES_MAX};
+use blobs::{BlobError, Blobs, COMMAND_BYTES_MAX, INLINE_BYTES_MAX};
 use http::StatusCode;
 use protocol::admission::{Demand, Payer};
 use protocol::audit::RequestInfo;
@@ -111,7 +111,7 @@ impl DocumentStore {
         tenant: TenantId,
         request: ChangeRequest,
     ) -> Result<OwnerResponse, Failure> {
-        let ChangeRequest { change, billing, idempotency, request_info } = request;
+        let ChangeRequest { change, billing, mut idempotency, request_info } = request;
         let blobs = &self.blobs;
         let busy = OwnerError::Overloaded { group: owned.group.id() };
         let change: Change = blobs.of(tenant).unpack(&change).await?;
@@ -179,17 +179,21 @@ impl DocumentStore {
         let request_info = with_status(request_info, &changed);
 
         let json = serde_json::to_vec(&changed)?;
-        let mut result = match grant.filter(|_| json.len() > RESULT_INLINE_MAX) {
-            Some(grant) => Payload::Stored(new_blobs.put(grant, json.into()).await?),
-            None => Payload::Inline(json),
+        let bytes_max = if idempotency.is_some() { RESULT_INLINE_MAX } else { INLINE_BYTES_MAX };
+        let kept = match grant.filter(|_| json.len() > bytes_max) {
+            Some(grant) => Payload::Stored(new_blobs.put(grant, json.clone().into()).await?),
+            None => Payload::Inline(json.clone()),
         };
-        if let (Payload::Stored(blob), Some(_)) = (&result, &idempotency) {
-            let until = now.plus_ms(RETENTION_MS);
-            let documents = Some(changed.quoted());
-            writes.push(Write::put(&Receipt { blob: *blob, until, documents })?);
+        if let Some(key) = &mut idempotency {
+            key.sealed = Some(seal(owned, tenant, &changed, &kept)?);
+            if let Payload::Stored(blob) = kept {
+                let until = now.plus_ms(RETENTION_MS);
+                let documents = Some(changed.quoted());
+                writes.push(Write::put(&Receipt { blob, until, documents })?);
+            }
         }
-        let sealed = Some(seal(owned, tenant, &changed, &result)?);
-        let idempotency = idempotency.map(|key| IdempotencyRecord { sealed, ..key });
+        // The response may reach the client's node before that node has applied the entry with its blob.
+        let mut result = if json.len() <= INLINE_BYTES_MAX { Payload::Inline(json) } else { kept };
         let command =
             Command::Transact(tenant, Box::new(Transaction { checks, admission, writes }));
         let inline = new_blobs.into_inline();
