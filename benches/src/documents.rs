@@ -42,6 +42,9 @@ pub(crate) struct Plan {
     /// Numbers of documents at which searches are measured, in rising order
     #[arg(long, value_delimiter = ',', default_value = "2000,20000")]
     documents: Vec<usize>,
+    /// The size of a document in kB
+    #[arg(long, default_value = "1")]
+    kb: NonZeroUsize,
     /// Documents per request while loading
     #[arg(long, default_value = "1000")]
     batch: NonZeroUsize,
@@ -81,7 +84,7 @@ struct Contest<'a> {
 pub(crate) async fn run(plan: &Plan) -> Result<()> {
     let rising = plan.documents.is_sorted_by(|a, b| a < b) && !plan.documents.contains(&0);
     ensure!(rising, "--documents must be above 0 and rise, as in 2000,20000");
-    preamble("documents: 1 kB each, one node, one client");
+    preamble(&format!("documents: {} kB each, one node, one client", plan.kb));
     let mut contest = Contest {
         plan,
         corpus: Corpus::open(plan.english.as_deref())?,
@@ -141,8 +144,9 @@ async fn start(plan: &Plan) -> Result<Vec<Server>> {
 impl Contest<'_> {
     /// Loads more documents, until each server has `documents`.
     async fn load(&mut self, documents: usize) -> Result<()> {
-        let texts: Vec<String> = (self.loaded..documents).map(|n| self.corpus.text(n)).collect();
-        let query = self.corpus.query_for(0, documents - 1);
+        let texts: Vec<String> =
+            (self.loaded..documents).map(|n| self.corpus.joined(n, self.plan.kb)).collect();
+        let query = self.corpus.query_for(0, documents * self.plan.kb.get() - 1);
         let mut rounds = Vec::new();
         for server in &mut self.servers {
             let sample = load(server, self.loaded, &texts, self.plan.batch.get(), &query).await;
@@ -163,7 +167,8 @@ impl Contest<'_> {
         let mut repeated = new.clone();
         for round in 0..self.plan.rounds {
             let numbers = round * count..(round + 1) * count;
-            let queries: Vec<String> = numbers.map(|n| self.corpus.query(n, self.loaded)).collect();
+            let queries: Vec<String> =
+                numbers.map(|n| self.corpus.query(n, self.loaded * self.plan.kb.get())).collect();
             for (at, server) in self.servers.iter_mut().enumerate() {
                 let first = search(server, &queries).await.context(server.name())?;
                 let sent = &queries[..first.ops as usize];
@@ -182,7 +187,7 @@ impl Contest<'_> {
         for round in 0..self.plan.rounds {
             for (server, rounds) in self.servers.iter_mut().zip(&mut rounds) {
                 let numbers = round * count..(round + 1) * count;
-                let sample = edit(server, &self.corpus, numbers, self.loaded).await;
+                let sample = edit(server, (&self.corpus, self.plan.kb), numbers, self.loaded).await;
                 rounds.push(sample.context(server.name())?);
             }
         }
@@ -259,7 +264,7 @@ async fn search(server: &mut Server, queries: &[String]) -> Result<Sample> {
 /// searchable when it has returned.
 async fn edit(
     server: &mut Server,
-    corpus: &Corpus,
+    (corpus, kb): (&Corpus, NonZeroUsize),
     numbers: Range<usize>,
     documents: usize,
 ) -> Result<Sample> {
@@ -272,7 +277,7 @@ async fn edit(
         // No other word has a q or a z, and the last letter keeps the stemmers from shortening it.
         word = format!("q{}z", stamp(number as u64));
         let document = number % documents;
-        let text = corpus.text(document);
+        let text = corpus.joined(document, kb);
         let since = Instant::now();
         server.prepend(document, &word, &text).await?;
         seen.success(since.elapsed());

@@ -1,5 +1,6 @@
 //! Documents of about 1 kB and queries that find them, from invented words or from English prose.
 
+use std::num::NonZeroUsize;
 use std::path::Path;
 
 use anyhow::Result;
@@ -42,6 +43,12 @@ impl Corpus {
             Corpus::Invented(zipf) => zipf.text(number),
             Corpus::Prose(english) => cut(&english.prose, number),
         }
+    }
+
+    /// A longer document, from `count` texts in a row.
+    pub(crate) fn joined(&self, number: usize, count: NonZeroUsize) -> String {
+        let texts = (0..count.get()).map(|at| self.text(number * count.get() + at));
+        Vec::from_iter(texts).join(" ")
     }
 
     /// Two words from one of the first `documents` texts.
