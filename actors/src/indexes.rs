@@ -34,10 +34,13 @@ mod commit;
 mod corpus;
 mod derive;
 mod encoders;
+mod excerpts;
+mod found;
 mod generations;
 mod histories;
 mod judge;
 mod lists;
+mod locations;
 mod passages;
 mod queries;
 mod rewrite;
@@ -52,7 +55,10 @@ use backlog::Backlogs;
 use corpus::{Corpus, FIELDS_SUFFIX};
 pub use derive::offer;
 pub use encoders::Encoders;
+pub use excerpts::Excerpt;
+pub use found::{PassageMatch, Passages};
 pub use histories::row_text;
+pub use locations::{Locator, Spots, place_of};
 pub use queries::SearchResponse;
 
 /// Interval at which changes are indexed and committed while no search asks for them.

@@ -64,6 +64,8 @@ struct Unit {
     language: Language,
     /// Those of a passage, from its first search on.
     counts: OnceLock<Counts>,
+    /// See [`Analysed::set_excerpts`].
+    excerpt: Option<Box<[u8]>>,
 }
 
 /// The occurrences of a term in a unit.
@@ -124,6 +126,19 @@ impl Analysed {
         Self::of(units)
     }
 
+    /// Gives the passages of a new text, in their order, some bytes that [`TextIndex::excerpt`] returns.
+    pub fn set_excerpts<E>(
+        &mut self,
+        mut excerpt: impl FnMut(Range<usize>) -> Result<Vec<u8>, E>,
+    ) -> Result<(), E> {
+        let units = Arc::get_mut(&mut self.units).into_iter().flatten();
+        for unit in units.filter(|unit| unit.level == Level::Passage) {
+            let bytes = unit.bytes.start as usize..unit.bytes.end as usize;
+            unit.excerpt = Some(excerpt(bytes)?.into());
+        }
+        Ok(())
+    }
+
     /// A set of terms without spaces, for [`TextIndex::sets_with`].
     #[must_use]
     pub fn of_terms(terms: &BTreeSet<String>) -> Self {
@@ -158,7 +173,15 @@ impl Unit {
             length += 1;
         }
         let bytes = bytes.start as u32..bytes.end as u32;
-        Self { level, bytes, terms, length, language: Language::default(), counts: OnceLock::new() }
+        Self {
+            level,
+            bytes,
+            terms,
+            length,
+            language: Language::default(),
+            counts: OnceLock::new(),
+            excerpt: None,
+        }
     }
 
     /// Also adds the words of the passage to `whole`, so that a text is split and folded once.
@@ -300,6 +323,16 @@ impl TextIndex {
         }
         self.recent.insert(key, None);
         self.replaced.insert(key);
+    }
+
+    /// The excerpt of a passage, if it has one.
+    pub fn excerpt(&self, passage: Passage) -> Result<Option<Vec<u8>>, Error> {
+        let Some(recent) = self.recent.get(&passage.key) else {
+            return self.store.excerpt(&self.tenant, passage);
+        };
+        let mut units = recent.iter().flat_map(|text| text.units.iter());
+        let unit = units.find(|unit| unit.bytes == (passage.start..passage.end));
+        Ok(unit.and_then(|unit| unit.excerpt.as_deref()).map(Vec::from))
     }
 
     /// The changes to pass to [`Store::commit`].

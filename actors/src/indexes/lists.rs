@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::collections::CollectionSize;
-use protocol::documents::search::{Gap, Listed, Part, PassageMatch, Passages};
+use protocol::documents::search::{Gap, Listed, Part};
 use protocol::documents::{Document, Verdicts};
 use protocol::id::DocumentId;
 use protocol::people::UserId;
@@ -14,6 +14,7 @@ use raft::Group;
 use tokio::time::Instant;
 
 use super::corpus::{Corpus, State, key_of};
+use super::found::{PassageMatch, Passages};
 use super::selection::Selection;
 use super::verdicts::{JudgedRows, verdict_of};
 use super::{IndexError, Indexes};

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::grant::Grant;
-use protocol::documents::search::{
-    DEFAULT_ENCODER, Match, Mode, PassageMatch, PassageQuery, Passages,
-};
+use protocol::documents::search::{DEFAULT_ENCODER, Match, Mode, PassageQuery};
 use protocol::documents::{Document, PassageVerdict};
 use raft::Group;
 use search::fields::Field;
@@ -19,6 +17,8 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::corpus::{Corpus, SpaceId, State, Target, key_of};
+use super::excerpts::{Excerpt, SHORT_BYTES_MAX};
+use super::found::{PassageMatch, Passages};
 use super::selection::Selection;
 use super::verdicts::JudgedRows;
 use super::{IndexError, Indexes, SearchResponse};
@@ -28,6 +28,13 @@ use crate::slots::SlotError;
 /// Longest wait for stored vectors that are not loaded yet.
 const VECTORS_WAIT: Duration = Duration::from_secs(1);
 const FACET_VALUES_MAX: usize = 100;
+
+/// A passage of the page, before the record of its document is read.
+struct Hit {
+    of: Match,
+    rank: Ranked,
+    excerpt: Option<Excerpt>,
+}
 
 impl Indexes {
     pub(super) async fn passages(
@@ -64,21 +71,22 @@ impl Indexes {
         let ranked = self.compute(corpus.tenant, state, move |state, is_late| {
             let (ranked, found) = rank(state, selection, query, vector, is_late)?;
             let judged = detector.and_then(|detector| state.progress(Target::Verdicts(detector)));
-            let mut clean = Keys::from_iter(ranked.iter().map(|(_, hit)| hit.passage.key));
+            let mut clean = Keys::from_iter(ranked.iter().map(|hit| hit.rank.passage.key));
             clean.retain(|key| judged.is_some_and(|judged| judged.clean.contains(key)));
             Ok((ranked, found, clean))
         });
         let (mut ranked, mut found, clean) = ranked.await?;
         // The node of the client sorts by score.
-        ranked.sort_by_key(|(of, _)| of.id);
+        ranked.sort_by_key(|hit| hit.of.id);
         let mut rows = JudgedRows::default();
-        for (of, Ranked { passage, text: text_score, vector: vector_score, .. }) in ranked {
+        for Hit { of, rank, excerpt } in ranked {
+            let Ranked { passage, text: text_score, vector: vector_score, .. } = rank;
             // The record may be newer than the index.
             if let Some(document) = corpus.record::<Document>(group, &Document::record(of.id))?
                 && !user.as_ref().is_some_and(|user| document.access.excludes(user))
             {
                 let own = corpus.passage(group, &document, of, passage.start..passage.end)?;
-                let mut own = PassageMatch { text_score, vector_score, ..own };
+                let mut own = PassageMatch { text_score, vector_score, excerpt, ..own };
                 if clean.contains(&passage.key) && key_of(&document) == passage.key {
                     own.verdict = Some(PassageVerdict::default());
                     own.has_clean_labels = true;
@@ -144,6 +152,7 @@ impl Corpus {
             releases: document.releases.clone(),
             is_trusted: policy.trusted,
             written_at: document.written_at.or(Some(document.updated_at)),
+            excerpt: None,
         })
     }
 }
@@ -155,7 +164,7 @@ fn rank(
     query: PassageQuery,
     vector: Option<(SpaceId, Arc<[f32]>)>,
     is_late: IsLate<'_>,
-) -> Result<(Vec<(Match, Ranked)>, Passages), IndexError> {
+) -> Result<(Vec<Hit>, Passages), IndexError> {
     let PassageQuery { question, mode, skip, limit, corrects_typos, completes_last_word, facets } =
         query;
     let selected = selection.resolve(state, is_late)?;
@@ -186,9 +195,14 @@ fn rank(
         weights: keywords.into_iter().map(|keyword| keyword.stem).zip(weights).collect(),
         encoder: vector.map(|((_, encoder), _)| encoder),
     };
-    let hits =
-        hits.into_iter().filter_map(|hit| Some((state.found(hit.passage.key, hit.score)?, hit)));
-    Ok((hits.collect(), rest))
+    let mut found = Vec::new();
+    for rank in hits {
+        let Some(of) = state.found(rank.passage.key, rank.score) else { continue };
+        let is_long = of.text.bytes > SHORT_BYTES_MAX;
+        let stored = if is_long { state.text.excerpt(rank.passage)? } else { None };
+        found.push(Hit { of, rank, excerpt: stored.as_deref().and_then(Excerpt::decode) });
+    }
+    Ok((found, rest))
 }
 
 /// The most frequent values of a field in some texts.

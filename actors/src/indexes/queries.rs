@@ -11,7 +11,7 @@ use base::shares::{Busy, CpuTime, Permit};
 use blobs::BlobError;
 use futures::future::BoxFuture;
 use protocol::documents::Document;
-use protocol::documents::search::{Listed, Lookup, Match, PassageQuery, Passages, Request, Scope};
+use protocol::documents::search::{Listed, Lookup, Match, PassageQuery, Request, Scope};
 use protocol::peer::OwnerResponse;
 use protocol::records::Collection as _;
 use protocol::{GroupId, Refusal, TenantId};
@@ -23,6 +23,7 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::corpus::{Corpus, State};
+use super::found::Passages;
 use super::selection::Selection;
 use super::{IndexError, Indexes, lists};
 use crate::owner_request::{OwnerError, OwnerResult};

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::corpus::{Corpus, Prepared, State, fields_key_of, key_of, names_of, readers};
-use super::{IndexError, Indexes};
+use super::{IndexError, Indexes, excerpts};
 
 /// Records that are read while the replica cannot apply entries.
 const PAGE: usize = 256;
@@ -234,7 +234,7 @@ impl Changed {
 
 impl Content {
     /// Also returns the bytes that the document adds to the memory until the next commit.
-    fn analyse(self) -> Result<(Prepared, usize), serde_json::Error> {
+    fn analyse(self) -> Result<(Prepared, usize), IndexError> {
         let Self { document, text, blocks, metadata } = self;
         let mut bytes = text.as_ref().map_or(0, String::len);
         let metadata = metadata.map(|json| serde_json::from_slice(&json)).transpose()?;
@@ -246,8 +246,10 @@ impl Content {
         });
         let new_text = text.map(|text| {
             let structure = blocks.and_then(|stored| Structure::decode(&stored, &text));
-            Analysed::along(&names_of(&document), &text, structure.as_ref())
+            let mut analysed = Analysed::along(&names_of(&document), &text, structure.as_ref());
+            excerpts::add(&mut analysed, &text, structure).map(|()| analysed)
         });
+        let new_text = new_text.transpose()?;
         Ok((Prepared { document, new_fields, new_text }, bytes))
     }
 }

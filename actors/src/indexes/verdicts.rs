@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use protocol::Digest;
-use protocol::documents::search::{PassageMatch, Request};
+use protocol::documents::search::Request;
 use protocol::documents::{Document, JudgedPassages, Judgement, PassageVerdict, Verdicts};
 use protocol::jobs::Blob;
 use protocol::models::{BUILT_IN, THOROUGH, Task};
@@ -17,6 +17,7 @@ use search::Key;
 use search::passages::PASSAGE_BYTES_MAX;
 
 use super::corpus::{Corpus, DetectorId, Progress, key_of};
+use super::found::PassageMatch;
 use super::vector_file::{self, Row};
 use super::{IndexError, Indexes, unless_lost};
 

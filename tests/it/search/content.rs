@@ -7,7 +7,7 @@ use tests::raw::Request;
 use tests::{Cluster, Options};
 
 use crate::shares::{rows, send, send_as, store};
-use crate::stage::{operator, same, shared_nodes, text};
+use crate::stage::{NODES, call, on_shared_nodes, operator, same, shared_nodes, text};
 
 #[tier::faults]
 async fn a_document_with_lost_content_fails_alone_with_the_old_index_and_with_a_new_one()
@@ -125,4 +125,34 @@ async fn metadata_and_titles_that_would_not_come_back_as_sent_are_refused() -> R
     }
     let kept = send(&cluster, &format!("GET {one}"), Value::Null).await?.ok(200)?;
     same("the metadata", &kept["metadata"], &json!({"n": u64::MAX, "mass": 1e30}))
+}
+
+#[tier::api]
+async fn a_hit_in_a_long_text_has_its_place_on_every_node_and_after_an_edit() {
+    on_shared_nodes(async |cluster| {
+        let filler = "Die Tür 🚪 bleibt zu. ".repeat(500);
+        let mut whole = format!("# Doors\n\n{filler}\n\n# Rent\n\nThe rent is due weekly.\n");
+        let id = store(cluster, json!({"text": whole})).await?;
+        let key = &cluster.tenant()?.api_key;
+        let query = json!({"query": "weekly"});
+        for node in 0..NODES {
+            let page =
+                call(cluster, node, key, "POST", "/v1/search", Some(&query)).await?.ok(200)?;
+            let hit = &page["data"][0];
+            let characters = |span: &Value| {
+                let [start, end] = ["start", "end"].map(|it| span[it].as_u64().unwrap() as usize);
+                String::from_iter(whole.chars().take(end).skip(start))
+            };
+            same("the passage", characters(hit), text(hit, "text")?)?;
+            same("the word", characters(&hit["matches"][0]).as_str(), "weekly")?;
+            same("the section", text(hit, "section")?.as_str(), "Rent")?;
+
+            let change = json!({"range": {"start": 2, "end": 2}, "replacement": "Große "});
+            let redline = json!({"documents": [{"id": id, "changes": [change]}]});
+            send(cluster, "POST /v1/documents/redline", redline).await?.ok(200)?;
+            whole.insert_str(2, "Große ");
+        }
+        Ok(())
+    })
+    .await;
 }

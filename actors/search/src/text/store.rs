@@ -13,8 +13,9 @@ use tantivy::indexer::{IndexWriterOptions, LogMergePolicy, UserOperation};
 use tantivy::postings::{Postings as _, TermInfo};
 use tantivy::query::{EnableScoring, PhraseQuery, Query as _, TermSetQuery};
 use tantivy::schema::{
-    FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
+    FAST, Field, IndexRecordOption, STORED, STRING, Schema, TextFieldIndexing, TextOptions,
 };
+use tantivy::store::StoreReader;
 use tantivy::{
     DocSet as _, Index, IndexWriter, InvertedIndexReader, SegmentReader, TERMINATED, Term, doc,
 };
@@ -51,6 +52,7 @@ const SET: Field = Field::from_field_id(1);
 const TEXT: Field = Field::from_field_id(2);
 const STEMS: Field = Field::from_field_id(3);
 const COLUMNS: [&str; 4] = ["key", "start", "end", "length"];
+const EXCERPT: Field = Field::from_field_id(8);
 
 /// The index files of a node.
 pub struct Store {
@@ -70,6 +72,7 @@ struct Segment {
     reader: SegmentReader,
     columns: [Column<u64>; 4],
     stems: Arc<InvertedIndexReader>,
+    excerpts: Arc<StoreReader>,
     /// The unpacked column of lengths. Only that of a passage is sure to fit.
     lengths: Arc<[u16]>,
 }
@@ -284,7 +287,9 @@ impl Segment {
         let lengths =
             (0..reader.max_doc()).map(|unit| length.first(unit).unwrap_or(0) as u16).collect();
         let stems = reader.inverted_index(STEMS)?;
-        Ok(Self { reader, columns: [key?, start?, end?, length], stems, lengths })
+        // The directory has a cache of blocks.
+        let excerpts = Arc::new(reader.get_store_reader(0)?);
+        Ok(Self { reader, columns: [key?, start?, end?, length], stems, excerpts, lengths })
     }
 }
 
@@ -301,6 +306,7 @@ fn schema() -> Schema {
     for name in COLUMNS {
         schema.add_u64_field(name, FAST);
     }
+    schema.add_bytes_field("excerpt", STORED);
     schema.build()
 }
 
@@ -352,6 +358,9 @@ fn write(
                     [key, unit.bytes.start.into(), unit.bytes.end.into(), unit.length.into()];
                 for (column, value) in (STEMS.field_id() + 1..).zip(values) {
                     row.add_u64(Field::from_field_id(column), value);
+                }
+                if let Some(excerpt) = &unit.excerpt {
+                    row.add_bytes(EXCERPT, excerpt);
                 }
                 batch.push(UserOperation::Add(row));
                 if batch.len() == BATCH_UNITS || unit.terms.len() > BATCHED_BYTES_MAX {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use actors::indexes::SearchResponse;
+use actors::indexes::{Passages, SearchResponse};
 use api::List;
 use api::search::{Correction, FacetCount, PassageHits, SearchNotice};
 use axum::http::StatusCode;
 use base::grant::Grant;
 use protocol::codec;
-use protocol::documents::search::{Encoder, Lookup, Mode, PassageQuery, Passages, Scope};
+use protocol::documents::search::{Encoder, Lookup, Mode, PassageQuery, Scope};
 use protocol::prices::Meter;
 use protocol::versions::ProtocolRange;
 use search::answer::reading::{labelled, probability};

@@ -1,13 +1,13 @@
-//! Scores the stored passages of a tenant.
+//! Scores the stored passages of a tenant, and reads their excerpts.
 
 use std::sync::Arc;
 
-use tantivy::schema::IndexRecordOption;
-use tantivy::{DocId, DocSet as _, TERMINATED, Term};
+use tantivy::schema::{IndexRecordOption, Value as _};
+use tantivy::{DocId, DocSet as _, TERMINATED, TantivyDocument, Term};
 
 use super::cursor::Cursor;
 use super::window::{Probe, Window};
-use super::{Error, Segment, Store, TEXT, matches, prefix, text_name};
+use super::{EXCERPT, Error, Segment, Store, TEXT, matches, prefix, text_name};
 use crate::query::Pattern;
 use crate::text::bm25::Bm25;
 use crate::text::scores::Collector;
@@ -105,6 +105,30 @@ impl Stored {
             }
         }
         Ok(true)
+    }
+}
+
+impl Store {
+    pub(in crate::text) fn excerpt(
+        &self,
+        tenant: &str,
+        passage: Passage,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let prefix = prefix(tenant);
+        let keys = Keys::from_iter([passage.key]);
+        for segment in self.segments().iter() {
+            let [_, starts, ..] = &segment.columns;
+            let is_wanted = |&unit: &DocId| {
+                starts.first(unit) == Some(passage.start.into())
+                    && segment.passage(unit) == passage
+                    && !segment.reader.is_deleted(unit)
+            };
+            if let Some(unit) = segment.units_of(&prefix, &keys)?.into_iter().find(is_wanted) {
+                let row: TantivyDocument = segment.excerpts.get(unit)?;
+                return Ok(row.get_first(EXCERPT).and_then(|it| it.as_bytes()).map(Vec::from));
+            }
+        }
+        Ok(None)
     }
 }
 

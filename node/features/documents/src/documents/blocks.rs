@@ -1,8 +1,8 @@
-//! The structure of a document: its blocks, the pages of its file as pictures, and the location of some of its words.
+//! The structure of a document: its blocks, and the pages of its file as pictures.
 
 use std::ops::Range;
 
-use actors::indexes::stored_blocks;
+use actors::indexes::{place_of, stored_blocks};
 use api::blocks::{DocumentBlock, DocumentBlocks, Location};
 use api::documents::TextRange;
 use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
@@ -17,7 +17,7 @@ use protocol::TenantId;
 use protocol::admission::Demand;
 use protocol::documents::{Document, File, Source, Unit};
 use protocol::id::DocumentId;
-use structure::{AREA_UNITS, Block, Context, Kind, Place, Structure};
+use structure::{AREA_UNITS, Kind, Structure};
 use web::app::App;
 use web::auth::DOCUMENTS_READ;
 use web::error::{HttpResult, Problem, internal};
@@ -31,8 +31,6 @@ use super::{Granted, NUMBER_MAX, Named, content_of, stored_document};
 
 /// A response ends after so many blocks and cells.
 const RANGES_MAX: usize = 20_000;
-/// Longest header of a table in a location.
-const HEADER_BYTES_MAX: usize = 500;
 
 pub(super) fn operations() -> Operations {
     Operations::new().with(handler!(blocks), Guards::READ).with(handler!(page), Guards::READ)
@@ -216,17 +214,6 @@ fn kind_and_level(kind: Kind) -> (&'static str, Option<u8>) {
     }
 }
 
-fn place_of(block: &Block) -> Location {
-    match &block.place {
-        Some(Place::Page(number)) => Location { page: Some(*number), ..Location::default() },
-        Some(Place::Slide(number)) => Location { slide: Some(*number), ..Location::default() },
-        Some(Place::Sheet(name)) => {
-            Location { sheet: Some(name.to_string()), ..Location::default() }
-        }
-        None => Location::default(),
-    }
-}
-
 /// A page of the PDF or the picture that a document comes from
 #[utoipa::path(get, path = "/v1/documents/{id}/pages/{page}", tag = "documents", operation_id = "documents_page",
     params(("id" = String, Path, description = "The document"), ("page" = u32, Path, description = "Counts from 1"), Query<Versioned>),
@@ -254,47 +241,4 @@ async fn page(
     viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok((Extension(served), [(CONTENT_TYPE, "image/png"), (X_CONTENT_TYPE_OPTIONS, "nosniff")], png)
         .into_response())
-}
-
-/// Finds the locations of the hits in one text.
-pub(crate) struct Locator<'a> {
-    structure: &'a Structure,
-    contexts: Vec<Context<'a>>,
-}
-
-/// The blocks that a hit touches, with their ends counted from its first byte.
-#[derive(Debug, Default)]
-pub(crate) struct Spots(Vec<(Range<usize>, Location)>);
-
-impl<'a> Locator<'a> {
-    pub(crate) fn new(text: &'a str, structure: &'a Structure) -> Self {
-        Self { structure, contexts: structure.contexts(text).collect() }
-    }
-
-    pub(crate) fn spots(&self, bytes: &Range<usize>) -> Spots {
-        let spot = |at: usize| {
-            let block = &self.structure.blocks()[at];
-            let Context { section, header } = self.contexts[at];
-            let table_header =
-                header.map(|row| row[..row.floor_char_boundary(HEADER_BYTES_MAX)].to_owned());
-            let own = block.bytes.start.saturating_sub(bytes.start)..block.bytes.end - bytes.start;
-            (own, Location { section: section.map(str::to_owned), table_header, ..place_of(block) })
-        };
-        Spots(self.structure.touching(bytes).map(spot).collect())
-    }
-}
-
-impl Spots {
-    /// The location of some bytes of the hit.
-    pub(crate) fn location(&self, bytes: &Range<usize>) -> Location {
-        let touched = || {
-            let all =
-                self.0.iter().filter(|(own, _)| own.start < bytes.end && bytes.start < own.end);
-            all.map(|(_, location)| location)
-        };
-        let page = touched().filter_map(|it| it.page).min();
-        let last_page = touched().filter_map(|it| it.page).max().filter(|&last| Some(last) != page);
-        let table_header = touched().find_map(|it| it.table_header.clone());
-        Location { page, last_page, table_header, ..touched().next().cloned().unwrap_or_default() }
-    }
 }

@@ -4,12 +4,11 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use actors::indexes::unless_lost;
+use actors::indexes::{Excerpt, PassageMatch, Spots, unless_lost};
 use api::blocks::Location;
 use api::search::{PassageMark, TextSpan};
 use base::shares::CpuTime;
 use protocol::TenantId;
-use protocol::documents::search::PassageMatch;
 use protocol::documents::{PassageVerdict, Release, Unit};
 use search::answer::{Source, steps};
 use search::keywords::{marks, marks_in_whole};
@@ -21,7 +20,6 @@ use web::app::App;
 use web::error::{Problem, internal};
 
 use super::texts::{Searched, in_text};
-use crate::documents::blocks::Spots;
 use crate::documents::stored_metadata;
 
 /// An [`api::search::PassageHit`] with its metadata as it is stored, and with what an answer needs.
@@ -86,6 +84,39 @@ pub(super) struct Extras {
 }
 
 impl Hit {
+    /// A hit without context and verdict. `words` are the bytes of the passage that match.
+    fn new(
+        found: PassageMatch,
+        Excerpt { start, text, location }: Excerpt,
+        words: &[Range<usize>],
+        metadata: &RawValue,
+    ) -> Self {
+        Self {
+            document_id: found.of.id.to_string(),
+            version: found.of.version,
+            title: found.title.clone(),
+            metadata: metadata.to_owned(),
+            start,
+            end: start + Unit::Char.count(&text),
+            score: found.of.score,
+            text_score: found.text_score,
+            vector_score: found.vector_score,
+            quarantined: false,
+            verdict: None,
+            withheld: Vec::new(),
+            matches: words.iter().map(|word| span(&text, start, word)).collect(),
+            location,
+            text,
+            found,
+            spots: Spots::default(),
+            outline: Outline::default(),
+            sequel: String::new(),
+            unjudged: Vec::new(),
+            withholding: None,
+            marked_labels: Vec::new(),
+        }
+    }
+
     /// The passage as an answer may quote it.
     pub(crate) fn source(&self) -> Source<'_> {
         let text = self.withholding.as_ref().map_or(&self.text, |it| &it.rest);
@@ -149,7 +180,8 @@ fn repeats(label: &str, marked: &str) -> bool {
     lines.any(|line| !line.is_empty() && label.contains(line) || line.contains(label))
 }
 
-/// The hits in the order of their matches, without those whose content is lost. Each text is read once.
+/// The hits in the order of their matches, without those whose content is lost. A text is read once, and only if the
+/// excerpts of its matches do not suffice.
 pub(super) async fn read(
     app: &App,
     tenant: TenantId,
@@ -167,6 +199,15 @@ pub(super) async fn read(
         else {
             continue;
         };
+        if !extras.has_context && matches.iter().all(|found| found.excerpt.is_some()) {
+            let own = matches.into_iter().filter_map(|mut found| {
+                let excerpt = found.excerpt.take()?;
+                let words = marks(&excerpt.text, &extras.terms);
+                Some(Hit::new(found, excerpt, &words, &metadata))
+            });
+            hits.extend(ranks.into_iter().zip(own));
+            continue;
+        }
         let extras = extras.clone();
         let read = in_text(app, tenant, matches[0].of, &mut time, move |text, is_late| {
             (!is_late()).then(|| hits_in(text, matches, &metadata, &extras))
@@ -220,32 +261,14 @@ fn hits_in(
         } else {
             marks(&text, &extras.terms)
         };
+        let excerpt = Excerpt { start, location: spots.location(&(0..text.len())), text };
+        let outline = cursor.as_mut().map(|cursor| cursor.at(bytes.start).clone());
         hits.push(Hit {
-            document_id: found.of.id.to_string(),
-            version: found.of.version,
-            title: found.title.clone(),
-            metadata: metadata.to_owned(),
-            start,
-            end: start + Unit::Char.count(&text),
-            score: found.of.score,
-            text_score: found.text_score,
-            vector_score: found.vector_score,
-            quarantined: false,
-            verdict: None,
-            withheld: Vec::new(),
-            matches: words.iter().map(|word| span(&text, start, word)).collect(),
-            location: spots.location(&(0..text.len())),
-            text,
-            found,
             spots,
-            outline: cursor
-                .as_mut()
-                .map(|cursor| cursor.at(bytes.start).clone())
-                .unwrap_or_default(),
+            outline: outline.unwrap_or_default(),
             sequel: whole[bytes.end..step_end].to_owned(),
             unjudged,
-            withholding: None,
-            marked_labels: Vec::new(),
+            ..Hit::new(found, excerpt, &words, metadata)
         });
     }
     if extras.has_context {

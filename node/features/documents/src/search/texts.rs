@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::sync::LazyLock;
 
-use actors::indexes::{stored_blocks, unless_lost};
+use actors::indexes::{Locator, stored_blocks, unless_lost};
 use base::shares::{CpuTime, Pool, compute, share_of_cores};
 use protocol::TenantId;
 use protocol::documents::search::Match;
@@ -12,8 +12,6 @@ use structure::Structure;
 use web::app::{App, unanswered};
 use web::error::{Problem, internal};
 use web::memory::READ_WAIT;
-
-use crate::documents::blocks::Locator;
 
 /// A longer text is searched on another thread.
 pub(super) const INLINE_BYTES_MAX: u64 = 8 << 10;
