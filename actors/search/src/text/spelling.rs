@@ -1,6 +1,7 @@
 //! Finds the forms in which an index has the words of a question: in its languages, completed, or without a typing
 //! error. Invariant: a word that only hidden texts have is neither known nor proposed.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::{Error, Level, Visible};
@@ -49,23 +50,31 @@ impl Visible<'_> {
             keywords.retain(|keyword| keyword.stem != last.stem);
             keywords.push(last);
         }
-        keywords.iter_mut().for_each(|keyword| self.add_languages(keyword));
+        keywords.iter_mut().try_for_each(|keyword| self.add_languages(keyword))?;
         let unknown = if tolerance.corrects_typos { self.unknown(&keywords)? } else { Vec::new() };
         let mut corrections = Vec::new();
         for typed in unknown {
             let Some(mut meant) = self.nearest(&fold(&typed), is_late)? else { continue };
             corrections.push((typed, meant.word.clone()));
             if keywords.iter().all(|known| known.stem != meant.stem) {
-                self.add_languages(&mut meant);
+                self.add_languages(&mut meant)?;
                 keywords.push(meant);
             }
         }
         Ok(Spelled { keywords, corrections })
     }
 
-    fn add_languages(&self, keyword: &mut Keyword) {
-        let terms = self.index.languages.iter().filter_map(|language| language.term(&keyword.word));
-        keyword.forms.extend(terms.map(Pattern::Word));
+    /// Adds only the forms that a passage has. Any form of another language makes each hit find its own language.
+    fn add_languages(&self, keyword: &mut Keyword) -> Result<(), Error> {
+        let stored = LazyCell::new(|| self.stored());
+        for term in self.index.languages.iter().filter_map(|language| language.term(&keyword.word))
+        {
+            let form = [Pattern::Word(term)];
+            if stored.has_any(&form)? || !self.recent_passages(&form).is_empty() {
+                keyword.forms.extend(form);
+            }
+        }
+        Ok(())
     }
 
     fn completed(&self, word: &str, is_late: IsLate<'_>) -> Result<Keyword, Error> {
