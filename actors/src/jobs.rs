@@ -21,7 +21,6 @@ use tracing::{debug, info};
 use crate::bounded::{BoundedMessage, BoundedRef, MailboxPermit};
 use crate::owned_shard::OwnedShard;
 use crate::owner_request::{OwnerResult, PendingRequest, send};
-use crate::work::Worker;
 
 pub(crate) mod answers;
 pub(crate) mod backlog;
@@ -35,6 +34,7 @@ mod waits;
 mod wake;
 pub(crate) mod workers;
 
+use eager::LocalWorker;
 use queue::{Queue, TAKEN_MAX};
 pub use size::{is_too_long, task_documents};
 use waits::WaitTimes;
@@ -104,7 +104,7 @@ pub(crate) struct State {
     me: ActorRef<BoundedMessage<Message>>,
     owned: Arc<OwnedShard>,
     workers: Workers,
-    local_worker: Worker,
+    local_worker: Arc<dyn LocalWorker>,
     leases: BTreeMap<Key, Lease>,
     queue: Queue,
     /// Tasks of lost workers, to be leased before all others.
@@ -126,7 +126,7 @@ struct Lease {
 impl Actor for JobCoordinatorActor {
     type Msg = BoundedMessage<Message>;
     type State = State;
-    type Arguments = (Arc<OwnedShard>, Workers, Worker);
+    type Arguments = (Arc<OwnedShard>, Workers, Arc<dyn LocalWorker>);
 
     async fn pre_start(
         &self,

@@ -367,7 +367,7 @@ async fn start_jobs(
     workers: Workers,
     local_worker: Worker,
 ) -> Result<BoundedRef<jobs::Message>, ActorProcessingErr> {
-    let start = (Arc::clone(owned), workers, local_worker);
+    let start = (Arc::clone(owned), workers, Arc::new(local_worker) as _);
     let (actor, _) =
         Actor::spawn_linked(None, JobCoordinatorActor, start, supervisor.get_cell()).await?;
     let jobs = BoundedRef::new(actor, REQUESTS_MAX);

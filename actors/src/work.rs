@@ -21,6 +21,7 @@ use tracing::{debug, info, warn};
 
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
 use crate::indexes::Encoders;
+use crate::jobs::eager::LocalWorker;
 use crate::jobs::{WorkerLoad, Workers};
 use crate::models::Models;
 use crate::router::Router;
@@ -119,6 +120,24 @@ struct RunningTask {
     pace: Option<Duration>,
 }
 
+impl LocalWorker for Worker {
+    fn instance(&self) -> NodeInstance {
+        self.inner.me
+    }
+
+    fn can_start(&self, documents: u32, most: Duration) -> bool {
+        let Inner { me, slots, workers, .. } = &*self.inner;
+        slots.pace().saturating_mul(documents) < most
+            && workers.backlog().waiting().is_empty()
+            && workers.last_report(me.node, WorkerLoad::works) == Some(true)
+            && self.free_capacity(0) > 0
+    }
+
+    fn start_task(&self, task: Assignment) {
+        self.accept(task);
+    }
+}
+
 impl Worker {
     /// Creates the worker and starts to fetch tasks.
     #[must_use]
@@ -167,7 +186,7 @@ impl Worker {
     }
 
     /// Starts a task that is leased to this node.
-    pub(crate) fn accept(&self, task: Assignment) {
+    fn accept(&self, task: Assignment) {
         let key = (task.tenant, task.job, task.task);
         let Assignment { attempt, documents, work, .. } = task;
         let pace = work.model.map(|model| self.inner.models.pace(model));
@@ -219,19 +238,6 @@ impl Worker {
         let unmade = running.values().filter(|held| !held.is_finished);
         let left = unmade.map(|held| held.pace.unwrap_or(pace) * held.left);
         fetch_policy::free_capacity(slots, left, asked, self.inner.prefetch_time.time()).min(beyond)
-    }
-
-    pub(crate) fn instance(&self) -> NodeInstance {
-        self.inner.me
-    }
-
-    /// Whether the built-in model needs less than `most` for some documents, and has room that no queued task needs.
-    pub(crate) fn can_start(&self, documents: u32, most: Duration) -> bool {
-        let Inner { me, slots, workers, .. } = &*self.inner;
-        slots.pace().saturating_mul(documents) < most
-            && workers.backlog().waiting().is_empty()
-            && workers.last_report(me.node, WorkerLoad::works) == Some(true)
-            && self.free_capacity(0) > 0
     }
 
     /// Wakes the poller, because there may be room for more tasks.

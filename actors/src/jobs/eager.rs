@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::jobs::{Command, JobType};
+use protocol::jobs::{Assignment, Command, JobType, NodeInstance};
 use protocol::peer::BlobProposal;
 use tokio::sync::oneshot;
 
@@ -14,15 +14,25 @@ use super::queue::DOCUMENT_BYTES;
 use super::{Key, Message, State, answers, lease};
 use crate::bounded::MailboxPermit;
 use crate::owner_request::{OwnerResult, send};
-use crate::work::Worker;
 
 /// A longer task is worth the choice of the node with the lowest queue pressure.
 const TASK_TIME_MAX: Duration = Duration::from_millis(10);
 /// Such leases of one shard that wait for their commit. The worker does not count them yet.
 const UNCOMMITTED_MAX: usize = 32;
 
+/// The worker of this node, as the owner of a shard sees it.
+pub(crate) trait LocalWorker: Send + Sync {
+    fn instance(&self) -> NodeInstance;
+
+    /// Whether the built-in model needs less than `most` for some documents, and has room that no queued task needs.
+    fn can_start(&self, documents: u32, most: Duration) -> bool;
+
+    /// Starts a task that is leased to this node.
+    fn start_task(&self, task: Assignment);
+}
+
 /// The only task of a new job, if the worker could run it now.
-pub(crate) fn task_for(worker: &Worker, command: &protocol::Command) -> Option<Key> {
+pub(crate) fn task_for(worker: &dyn LocalWorker, command: &protocol::Command) -> Option<Key> {
     let (tenant, Command::EnqueueWithDetails { id, profile, spec, tasks, .. }) = command.job()?
     else {
         return None;
@@ -66,7 +76,7 @@ impl State {
             if let Some(tenant) = self.owned.group.view().tenants.get(task.tenant) {
                 self.waits.record(task.tenant, tenant.plan.name(), 0);
             }
-            self.local_worker.accept(task);
+            self.local_worker.start_task(task);
         }
     }
 }
