@@ -198,7 +198,7 @@ async fn invoices_equal_a_second_calculation_after_kills_of_owners() {
         }
         let listed = get(cluster, &customers[0].home, "/v1/invoices").await?;
         same("the list", &listed["data"], &json!([closed[0], closed[3]]))?;
-        super::searches::a_stop_loses_no_record_and_no_count(cluster).await.context("a stop")
+        searches::a_stop_loses_no_record_and_no_count(cluster).await.context("a stop")
     })
     .await;
 }
