@@ -144,9 +144,14 @@ def instructions(pid: int, folder: Path) -> Meter:
 
 def report(cluster: Cluster, meter: Meter, nodes: int, requests: int, is_queued: bool) -> None:
     def timed(request: Callable[[], None], times: int) -> tuple[Counter[str], float]:
+        def work() -> None:
+            for _ in range(times):
+                request()
+            time.sleep(SETTLE_S)
+
         cluster.connect_to_owner(nodes)
         began = time.monotonic()
-        counts = meter(lambda: ([request() for _ in range(times)], time.sleep(SETTLE_S)))
+        counts = meter(work)
         return counts, time.monotonic() - began
 
     def row(name: str, request: Callable[[], None], times: int = requests, items: int = 1) -> None:
