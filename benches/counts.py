@@ -28,7 +28,7 @@ REQUESTS = 1000
 BATCH = 1000
 # The first job of each node occupies its only slot, so all others stay queued.
 NO_WORKERS = "inference.slots=1\ninference.delay_ms=3600000"
-LIMITS = ["rate", "burst", "per_minute", "per_day", "per_month", "concurrency", "max_backlog"]
+LIMITS = ["rate", "key_rate", "per_minute", "per_day", "per_month", "concurrency", "max_backlog"]
 # Time for the work that follows a response, such as a commit of the index.
 SETTLE_S = 3
 CALLS = {"sendto": "messages", "sendmsg": "messages", "writev": "messages", "fsync": "syncs", "fdatasync": "syncs"}
