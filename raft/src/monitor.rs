@@ -43,13 +43,21 @@ struct Monitor {
     silent: BTreeMap<NodeId, (Instant, Option<String>)>,
     /// Certificates that were refused for their dates until the last round.
     untimely: u64,
+    /// The number of starts of each node in the last round.
+    incarnations: BTreeMap<NodeId, u64>,
 }
 
 /// Runs until the process ends.
 #[boxed]
 pub async fn run(host: Arc<NodeHost>, peers: Arc<dyn PeerHealth>) {
-    let silent = BTreeMap::new();
-    let mut monitor = Monitor { host, peers, started: Instant::now(), silent, untimely: 0 };
+    let mut monitor = Monitor {
+        host,
+        peers,
+        started: Instant::now(),
+        silent: BTreeMap::new(),
+        untimely: 0,
+        incarnations: BTreeMap::new(),
+    };
     let mut exchanges = FuturesUnordered::new();
     let mut rounds = ticks(ROUND);
     let mut round = 0_u32;
@@ -161,6 +169,9 @@ impl Monitor {
         let mut found = troubles::found_in(&reports);
         found.extend(self.stuck(&reports));
         found.extend(self.has_refused_dates().then_some(Trouble::Untimely));
+        for node in self.restarted() {
+            health.state().troubles.note_restart(node);
+        }
         health.state().troubles.record(&found);
         let confirmed: BTreeSet<Trouble> = health.state().troubles.confirmed().collect();
         self.set_faults(&confirmed, &reports);
@@ -182,6 +193,15 @@ impl Monitor {
         };
         let groups = self.host.groups();
         groups.iter().filter(is_stuck).map(|it| Trouble::Stuck(it.id(), it.applied())).collect()
+    }
+
+    /// The nodes that have registered a new start since the last round.
+    fn restarted(&mut self) -> Vec<NodeId> {
+        let directory = self.host.peers().trust().directory();
+        let now = directory.nodes.iter().map(|(&id, node)| (id, node.registration.incarnation));
+        let before = std::mem::replace(&mut self.incarnations, now.collect());
+        let changed = before.into_iter().filter(|(id, old)| self.incarnations.get(id) != Some(old));
+        changed.map(|(id, _)| id).collect()
     }
 
     fn has_refused_dates(&mut self) -> bool {

@@ -28,13 +28,12 @@ pub(crate) async fn is_reported(
         has_metric(cluster, node, kind, 1).await?;
         let status = against(cluster, &["cluster", "status"]).await?;
         ensure!(status.stdout.contains(words), "{status:?}");
+        let any = "127.0.0.1:0";
+        let doctor = against(cluster, &["doctor", "--http", any, "--peer", any]).await?;
+        ensure!(doctor.stdout.contains(words), "{doctor:?}");
         Ok(())
     })
-    .await?;
-    let any = "127.0.0.1:0";
-    let doctor = against(cluster, &["doctor", "--http", any, "--peer", any]).await?;
-    ensure!(doctor.stdout.contains(words), "{doctor:?}");
-    Ok(())
+    .await
 }
 
 pub(crate) async fn is_cured(cluster: &Cluster, node: usize, kind: &str) -> Result<()> {
@@ -159,6 +158,8 @@ async fn a_restart_is_no_fault_and_a_wrong_peer_address_is_one() {
             same("the address", moved.map(|node| &node.peer), Some(&nowhere))
         })
         .await?;
+        let has_started = async || same("/version", probe(cluster, 2, "/version").await?, 200);
+        eventually("the start", WITHIN, has_started).await?;
         // The others may have connected before they learned the address. Large blobs need a new connection.
         let job = json!({"type": "scan", "documents": [{"id": "a", "content": too_long("a")}]});
         let key = &cluster.tenant()?.api_key;

@@ -112,6 +112,15 @@ impl Troubles {
         });
     }
 
+    /// Counts the rounds of a node's cuts anew, because a new process needs a moment to connect.
+    pub(crate) fn note_restart(&mut self, node: NodeId) {
+        for (trouble, seen) in &mut self.0 {
+            if matches!(*trouble, Trouble::Cut(one, other) if one == node || other == node) {
+                seen.rounds = 0;
+            }
+        }
+    }
+
     /// The troubles that have lasted long enough, and still last.
     pub(crate) fn confirmed(&self) -> impl Iterator<Item = Trouble> {
         let lasting = self.0.iter().filter(|(it, seen)| seen.rounds >= it.confirmed_after());
@@ -205,6 +214,17 @@ mod tests {
         assert_ne!(troubles.rank_at_worst(NodeId(3)), Rank::default());
         run(&mut troubles, 1, &cut(&[]));
         assert_eq!(troubles.rank_at_worst(NodeId(3)), Rank::default());
+    }
+
+    #[test]
+    fn two_quick_restarts_of_a_node_are_no_cut() {
+        let mut troubles = Troubles::default();
+        run(&mut troubles, CONFIRMED_AFTER - 1, &cut(&[(1, 3), (1, 2)]));
+        troubles.note_restart(NodeId(3));
+        run(&mut troubles, CONFIRMED_AFTER - 1, &cut(&[(1, 3), (1, 2)]));
+        assert_eq!(Vec::from_iter(troubles.confirmed()), [Trouble::cut(NodeId(1), NodeId(2))]);
+        run(&mut troubles, 1, &cut(&[(1, 3)]));
+        assert_eq!(Vec::from_iter(troubles.confirmed()), [Trouble::cut(NodeId(1), NodeId(3))]);
     }
 
     #[test]
