@@ -300,17 +300,17 @@ impl Applier {
 
     /// Syncs the blobs of the entries that a snapshot replaces. This replica may be one of the majority that has
     /// acknowledged such an entry, even if it never applied it.
-    async fn sync_replaced_blobs(&self, snapshot: Option<LogId>) {
+    async fn sync_replaced_blobs(&self, snapshot: Option<LogId>) -> io::Result<()> {
         let SharedState { group, unsynced, .. } = &self.shared;
         let mut next = self.shared.view().0.applied.map_or(0, |id| id.index + 1);
         let end = snapshot.map_or(0, |id| id.index + 1);
         loop {
-            let (blobs, after) = self.log.blobs(next..end);
+            let (blobs, after) = self.log.blobs(next..end)?;
             for (tenant, content) in blobs {
                 unsynced.add(*group, tenant, content);
             }
             unsynced.wait_synced(*group).await;
-            let Some(after) = after else { return };
+            let Some(after) = after else { return Ok(()) };
             next = after;
         }
     }
@@ -388,7 +388,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let (shared, checkpoint) = (self.shared.clone(), self.checkpoint.clone());
         let ReceivedSnapshot { staged, loaded } =
             snapshot.into_arrived().map_err(io::Error::other)?;
-        self.sync_replaced_blobs(meta.last_log_id).await;
+        self.sync_replaced_blobs(meta.last_log_id).await?;
         let installed = tokio::task::spawn_blocking(move || {
             // A checkpoint of the old state must not overwrite the new one.
             let _hold = checkpoint.lock();

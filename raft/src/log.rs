@@ -23,6 +23,9 @@ const PURPOSE: &[u8] = b"log";
 /// While later entries wait for their commit, the commit index of a shard is saved once in so many entries.
 const COMMITS_SAVED_EVERY: u64 = 16;
 
+/// The blobs that travel in some entries, each with its tenant.
+type EntryBlobs = Vec<(TenantId, Bytes)>;
+
 /// The log of one group. Clones read the same log.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
@@ -74,22 +77,26 @@ impl Log {
     }
 
     /// The blobs in the first entries of a range, and the index after these entries; `None` if there are none.
-    pub(crate) fn blobs(&self, wanted: Range<u64>) -> (Vec<(TenantId, Bytes)>, Option<u64>) {
-        let span = self.log.span();
-        // A conflict may cut the log meanwhile. Those entries were never committed.
-        let entries =
-            self.entries(wanted.start.max(span.start), wanted.end.min(span.end), READ_BYTES_MAX);
-        let entries = entries.unwrap_or_default();
+    pub(crate) fn blobs(&self, wanted: Range<u64>) -> io::Result<(EntryBlobs, Option<u64>)> {
+        let entries = loop {
+            let span = self.log.span();
+            let end = wanted.end.min(span.end);
+            match self.entries(wanted.start.max(span.start), end, READ_BYTES_MAX) {
+                // The log was cut meanwhile. Of committed entries, the sender of the snapshot has the blobs.
+                Err(_) if self.log.span() != span => {}
+                entries => break entries?,
+            }
+        };
         let mut blobs = Vec::new();
         for entry in &entries {
             let EntryPayload::Normal(payload) = &entry.payload else { continue };
-            for proposal in codec::decode(&payload.0).into_iter().flat_map(|it: Entry| it.proposals)
-            {
+            let Entry { proposals, .. } = codec::decode(&payload.0).map_err(io::Error::other)?;
+            for proposal in proposals {
                 let tenant = proposal.command.tenant().unwrap_or(TenantId::CLUSTER);
                 blobs.extend(proposal.blobs.into_iter().map(|content| (tenant, content)));
             }
         }
-        (blobs, entries.last().map(|entry| entry.log_id.index + 1))
+        Ok((blobs, entries.last().map(|entry| entry.log_id.index + 1)))
     }
 
     pub(crate) fn write_entry(&self, entry: &LogEntry) -> Result<wal::Entry, io::Error> {
@@ -261,8 +268,11 @@ mod tests {
             let entry = Entry { epoch: Default::default(), proposals: vec![proposal] };
             append(&log, index, codec::encode(&entry).unwrap()).await;
         }
-        assert_eq!(log.blobs(2..900), (vec![(TenantId(7), "acknowledged".into())], Some(3)));
-        assert_eq!(log.blobs(3..900), (Vec::new(), None));
+        let acknowledged = vec![(TenantId(7), "acknowledged".into())];
+        assert_eq!(log.blobs(2..900).unwrap(), (acknowledged, Some(3)));
+        assert_eq!(log.blobs(3..900).unwrap(), (Vec::new(), None));
+        let without_its_key = Log::new(wal.group(1), Keyring::random());
+        assert!(without_its_key.blobs(2..900).is_err());
     }
 
     #[tokio::test]
