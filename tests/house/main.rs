@@ -14,13 +14,14 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 42] = [
+const CRATES: [&str; 43] = [
     "protocol",
     "protocol/api",
     "protocol/boxed",
     "protocol/client",
     "protocol/encryption",
     "raft",
+    "raft/histograms",
     "actors",
     "actors/backup",
     "actors/base",
