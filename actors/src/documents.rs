@@ -135,7 +135,7 @@ impl DocumentStore {
         let is_dry_run = matches!(change, Change::Redline { is_dry_run: true, .. });
         let _external_locks = self.lock(owned, tenant, external_records(&change)).await?;
         let external_checks = resolve(&owned.group, tenant, &mut change)?;
-        let _room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
+        let mut room = self.indexes.wait_for_room(&owned.group, tenant, &change).await?;
         let _locks = self.lock(owned, tenant, document_records(&change)).await?;
         let (now, author) = (owned.clock.now(), &request_info.actor);
         let new_blobs = if change.bytes() <= COMMAND_BYTES_MAX as u64 {
@@ -156,6 +156,9 @@ impl DocumentStore {
             protocol: owned.map().map_or(0, |map| map.protocol_version),
         };
         let decision = decider.decide(change).await?;
+        if let Some(room) = &mut room {
+            room.analyse_ahead(&decision.writes).await;
+        }
         let scanned_pages = decision.scanned_pages();
         let Decision {
             mut checks,

@@ -29,6 +29,7 @@ use crate::jobs::Workers;
 use crate::owner_request::OwnerError;
 use crate::router::Router;
 
+mod ahead;
 mod backlog;
 mod commit;
 mod corpus;

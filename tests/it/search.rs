@@ -16,6 +16,7 @@ use crate::documents::{create, kill_owner, send};
 use crate::models;
 use crate::stage::{account, eventually, on_three_nodes, same};
 
+mod batches;
 mod content;
 pub(crate) mod derived;
 mod endpoint;

@@ -11,10 +11,12 @@ use base::shares::{Permit, Pool};
 use protocol::TenantId;
 use protocol::documents::{Change, Document};
 use protocol::id::DocumentId;
+use protocol::records::Write;
 use raft::Group;
 use tracing::debug;
 
 use super::Indexes;
+use super::ahead::Analyses;
 use crate::owner_request::OwnerError;
 
 /// Bytes of the texts that wait for the index: of all tenants, and of one. A search waits 6 s for those of its tenant.
@@ -48,6 +50,7 @@ struct Backlog {
 #[derive(Debug, Default)]
 struct Unread {
     permits: Vec<Permit>,
+    analyses: Vec<Arc<Analyses>>,
     bytes: usize,
     /// Further changes of these take no room, because the index reads only the last version.
     documents: HashSet<DocumentId>,
@@ -61,6 +64,9 @@ pub(crate) struct Room {
     tenant: TenantId,
     documents: Vec<DocumentId>,
     permit: Option<Permit>,
+    /// Those for [`Self::analyse_ahead`].
+    texts: Vec<String>,
+    analyses: Option<Arc<Analyses>>,
 }
 
 impl Default for Backlogs {
@@ -94,12 +100,15 @@ impl Indexes {
                 taken.map_err(|busy| OwnerError::busy(group.id(), busy))?
             }
         };
+        let corpus = self.tenants().get(&tenant).cloned();
         Ok(Some(Room {
             indexes: Arc::clone(self),
             group: group.clone(),
             tenant,
             documents: sizes.into_keys().collect(),
             permit: Some(permit),
+            texts: corpus.map(|corpus| corpus.texts_ahead(change)).unwrap_or_default(),
+            analyses: None,
         }))
     }
 
@@ -178,6 +187,19 @@ impl Backlog {
     }
 }
 
+impl Room {
+    /// Analyses the texts of a batch for a tenant that searches, before these writes are proposed.
+    pub(crate) async fn analyse_ahead(&mut self, writes: &[Write]) {
+        if self.texts.is_empty() {
+            return;
+        }
+        let corpus = self.indexes.tenants().get(&self.tenant).cloned();
+        if let Some(corpus) = corpus {
+            self.analyses = corpus.analyse_ahead(std::mem::take(&mut self.texts), writes).await;
+        }
+    }
+}
+
 impl Drop for Room {
     fn drop(&mut self) {
         let Some(permit) = self.permit.take() else { return };
@@ -185,6 +207,7 @@ impl Drop for Room {
         let backlog = Backlog::of(&mut tenants, &self.group, self.tenant);
         backlog.unread.bytes += permit.units();
         backlog.unread.permits.push(permit);
+        backlog.unread.analyses.extend(self.analyses.take());
         backlog.unread.documents.extend(&self.documents);
         if backlog.unread.bytes >= URGENT_BYTES {
             self.indexes.start_task(self.tenant, backlog);

@@ -34,8 +34,9 @@ const DEFERRALS_MAX: u32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     pub(super) changed_at: Option<Instant>,
+    searched_at: Option<Instant>,
     /// Since the last interval.
-    pub(super) has_searched: bool,
+    has_searched: bool,
     deferrals: u32,
 }
 
@@ -144,6 +145,15 @@ impl Corpus {
 }
 
 impl Activity {
+    pub(super) fn note_search(&mut self) {
+        self.searched_at = Some(Instant::now());
+        self.has_searched = true;
+    }
+
+    pub(super) fn has_searched_within(&self, time: Duration) -> bool {
+        self.searched_at.is_some_and(|at| at.elapsed() < time)
+    }
+
     /// Ends an interval, and returns whether the tenant is committed in it.
     fn is_due(&mut self, now: Instant) -> bool {
         let is_busy = self.changed_at.is_some_and(|at| now < at + BUSY_WITHIN);
@@ -179,7 +189,8 @@ mod tests {
     #[test]
     fn a_commit_is_deferred_until_a_search_a_pause_or_the_fourth_interval() {
         let now = Instant::now();
-        let mut activity = Activity { changed_at: Some(now), has_searched: true, deferrals: 0 };
+        let mut activity =
+            Activity { changed_at: Some(now), has_searched: true, ..Activity::default() };
         assert_eq!(
             [now; 6].map(|now| activity.is_due(now)),
             [true, false, false, false, true, false]

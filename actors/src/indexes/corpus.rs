@@ -21,6 +21,7 @@ use search::{Key, Keys};
 use tokio::sync::{Mutex, RwLock};
 
 use super::IndexError;
+use super::ahead::Ahead;
 use super::commit::Activity;
 
 /// Follows the tenant in the name of its fields in the store.
@@ -52,6 +53,7 @@ pub(super) struct Corpus {
     /// Held from the beginning of a commit until the state has forgotten the committed changes.
     pub(super) commit_turn: Arc<Mutex<()>>,
     pub(super) activity: std::sync::Mutex<Activity>,
+    pub(super) ahead: Ahead,
 }
 
 /// The text index, the vector indexes, and the mapping between their keys and the documents.
@@ -195,6 +197,7 @@ impl Corpus {
             uncommitted_bytes: AtomicUsize::default(),
             commit_turn: Arc::default(),
             activity: std::sync::Mutex::default(),
+            ahead: Ahead::default(),
         })
     }
 

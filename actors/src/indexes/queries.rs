@@ -149,7 +149,7 @@ impl Indexes {
         lookup: Lookup,
     ) -> Result<SearchResponse, IndexError> {
         let corpus = &self.current(group, tenant).await?;
-        corpus.activity().has_searched = true;
+        corpus.activity().note_search();
         match lookup {
             Lookup::Passages(query) => self.passages(group, corpus, selection, query).await,
             Lookup::Words { query, is_boolean, ranks } => {

@@ -19,6 +19,7 @@ use structure::Structure;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::ahead::Analyses;
 use super::corpus::{Corpus, Prepared, State, fields_key_of, key_of, names_of, readers};
 use super::{IndexError, Indexes, excerpts};
 
@@ -36,6 +37,8 @@ struct Changed {
     document: Document,
     has_text: bool,
     has_fields: bool,
+    /// Its text, if that was analysed before the entry.
+    ahead: Option<Analysed>,
 }
 
 /// Its text and metadata, unless the index has them.
@@ -44,6 +47,7 @@ struct Content {
     text: Option<String>,
     blocks: Option<bytes::Bytes>,
     metadata: Option<bytes::Bytes>,
+    ahead: Option<Analysed>,
 }
 
 impl Indexes {
@@ -127,16 +131,20 @@ impl Indexes {
             return Ok(());
         }
         let state = corpus.state.read().await;
-        let changed: Vec<_> =
-            documents.into_iter().filter_map(|document| Changed::of(document, &state)).collect();
+        let ahead = corpus.ahead.all();
+        let changed = documents.into_iter().filter_map(|it| Changed::of(it, &state, &ahead));
+        let changed = Vec::from_iter(changed);
         drop(state);
         let mut batch = Vec::new();
+        let mut count = 0;
         let mut bytes = 0;
         for next in changed {
+            count += usize::from(next.ahead.is_none());
             bytes += next.bytes();
             batch.push(next);
-            if batch.len() == BATCH_DOCUMENTS || bytes >= BATCH_BYTES {
+            if count == BATCH_DOCUMENTS || bytes >= BATCH_BYTES {
                 self.index_batch(corpus, std::mem::take(&mut batch)).await?;
+                count = 0;
                 bytes = 0;
             }
         }
@@ -195,7 +203,7 @@ impl Indexes {
 }
 
 impl Changed {
-    fn of(document: Document, state: &State) -> Option<Self> {
+    fn of(document: Document, state: &State, ahead: &[Arc<Analyses>]) -> Option<Self> {
         let key = key_of(&document);
         let entry = state.entries.get(&key);
         if entry.is_some_and(|entry| entry.version == document.version)
@@ -207,26 +215,34 @@ impl Changed {
         let keeps_fields = entry.is_some() || !state.keys.contains_key(&document.id);
         let has_fields =
             keeps_fields && fields_key_of(&document).is_some_and(|key| state.fields.contains(key));
-        Some(Self { has_text: state.text.contains(key), has_fields, document })
+        let has_text = state.text.contains(key);
+        let ahead = ahead.iter().find_map(|all| all.get(&key)).filter(|_| !has_text).cloned();
+        Some(Self { document, has_text, has_fields, ahead })
     }
 
+    fn needs_text(&self) -> bool {
+        !self.has_text && self.ahead.is_none()
+    }
+
+    /// Those that have to be read and analysed.
     fn bytes(&self) -> u64 {
-        let text = if self.has_text { 0 } else { self.document.text.blob.bytes };
+        let text = if self.needs_text() { self.document.text.blob.bytes } else { 0 };
         text + self.document.metadata.map_or(0, |blob| blob.bytes)
     }
 
     /// `None` if no replica has the text or the metadata.
     async fn read(self, blobs: &TenantBlobs) -> Result<Option<Content>, BlobError> {
-        let Self { document, has_text, has_fields } = self;
+        let needs_text = self.needs_text();
+        let Self { document, has_fields, ahead, .. } = self;
         let content = async move {
             let metadata = match document.metadata.filter(|_| !has_fields) {
                 Some(blob) => Some(blobs.get(blob).await?),
                 None => None,
             };
-            let text = if has_text { None } else { Some(blobs.text(document.text.blob).await?) };
+            let text = if needs_text { Some(blobs.text(document.text.blob).await?) } else { None };
             let blocks =
-                super::stored_blocks(blobs, document.blocks().filter(|_| !has_text)).await?;
-            Ok(Content { document, text, blocks, metadata })
+                super::stored_blocks(blobs, document.blocks().filter(|_| needs_text)).await?;
+            Ok(Content { document, text, blocks, metadata, ahead })
         };
         super::unless_lost(content.await)
     }
@@ -235,8 +251,9 @@ impl Changed {
 impl Content {
     /// Also returns the bytes that the document adds to the memory until the next commit.
     fn analyse(self) -> Result<(Prepared, usize), IndexError> {
-        let Self { document, text, blocks, metadata } = self;
-        let mut bytes = text.as_ref().map_or(0, String::len);
+        let Self { document, text, blocks, metadata, ahead } = self;
+        let has_new_text = text.is_some() || ahead.is_some();
+        let mut bytes = if has_new_text { document.text.blob.bytes as usize } else { 0 };
         let metadata = metadata.map(|json| serde_json::from_slice(&json)).transpose()?;
         let new_fields = metadata.map(|metadata| {
             let mut terms = search::fields::terms(&metadata);
@@ -246,10 +263,20 @@ impl Content {
         });
         let new_text = text.map(|text| {
             let structure = blocks.and_then(|stored| Structure::decode(&stored, &text));
-            let mut analysed = Analysed::along(&names_of(&document), &text, structure.as_ref());
-            excerpts::add(&mut analysed, &text, structure).map(|()| analysed)
+            analyse_text(&document, &text, structure)
         });
-        let new_text = new_text.transpose()?;
+        let new_text = new_text.transpose()?.or(ahead);
         Ok((Prepared { document, new_fields, new_text }, bytes))
     }
+}
+
+/// `structure` has the blocks from the file of the document.
+pub(super) fn analyse_text(
+    document: &Document,
+    text: &str,
+    structure: Option<Structure>,
+) -> Result<Analysed, search::text::Error> {
+    let mut analysed = Analysed::along(&names_of(document), text, structure.as_ref());
+    excerpts::add(&mut analysed, text, structure)?;
+    Ok(analysed)
 }
