@@ -24,7 +24,12 @@ use crate::texts::corpus::Corpus;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Lines of progress during the load.
 const REPORTS: usize = 10;
+/// The status of the indexes visits every pending document, so it is read seldom.
+const SEARCHES_PER_STATUS: usize = 100;
 const P99_MS_MAX: f64 = 20.0;
+const LOADING_P99_MS_MAX: f64 = 100.0;
+/// Longest wait for the verdicts, for each document.
+const VERDICT_WAIT: Duration = Duration::from_millis(5);
 
 /// Options of this benchmark.
 #[derive(Debug, Args)]
@@ -58,13 +63,19 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     let searcher = tokio::spawn(searcher);
     let loader = load(&mut node.session, plan, &corpus, loaded, pid);
     let ((), during) = tokio::try_join!(loader, async { searcher.await? })?;
+    let judged = search_until_judged(&mut node.session, plan, &corpus);
+    let wait_max = VERDICT_WAIT * plan.documents.get().max(10_000) as u32;
+    let judging = tokio::time::timeout(wait_max, judged);
+    let judging = judging.await.context("documents still lack their verdicts")??;
     tokio::time::sleep(cpu::INDEX_COMMIT).await;
     cpu::wait_quiet(|| cpu::used_ms(&[pid])).await?;
     node.connect().await?;
     let after = search_after(&mut node.session, plan, &corpus, pid).await?;
 
     let mut table = Table::new(&[&["searches", "count"], &HEAD[1..4], &["max ms"]].concat());
-    for (name, sample) in [("during the load", &during), ("after the load", &after)] {
+    let phases =
+        [("during the load", &during), ("until all is judged", &judging), ("afterwards", &after)];
+    for (name, sample) in phases {
         let latencies = [sample.p50_ms, sample.p99_ms, sample.p999_ms, sample.max_ms];
         let cells = latencies.map(|ms| format!("{ms:.2}")).to_vec();
         table.row([vec![name.to_owned(), sample.ops.to_string()], cells].concat());
@@ -77,6 +88,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     let mut claims = Claims::default();
     let seen = format!("{:.2} ms", after.p99_ms);
     claims.hold("p99 of searches after the load under 20 ms", after.p99_ms < P99_MS_MAX, &seen);
+    let seen = format!("{:.2} ms", during.p99_ms);
+    claims.hold("p99 during the load under 100 ms", during.p99_ms < LOADING_P99_MS_MAX, &seen);
     node.skep.stop().await?;
     claims.judge()
 }
@@ -128,6 +141,27 @@ async fn search_during(
         }
         tokio::time::sleep(PAUSE).await;
     }
+    Ok(seen.sample(begin.elapsed()))
+}
+
+/// Goes on searching until all documents have their verdicts.
+async fn search_until_judged(
+    session: &mut Session,
+    plan: &Plan,
+    corpus: &Corpus,
+) -> Result<Sample> {
+    let begin = Instant::now();
+    let mut seen = Seen::default();
+    for number in 0_usize.. {
+        // The lower numbers stay new for the searches afterwards.
+        let query = corpus.query(plan.searches.get() + number, plan.documents.get());
+        seen.success(find(session, &query).await?);
+        if number.is_multiple_of(SEARCHES_PER_STATUS) && session.pending().await? == 0 {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    line(&format!("all verdicts are stored after another {:.0?}", begin.elapsed()));
     Ok(seen.sample(begin.elapsed()))
 }
 

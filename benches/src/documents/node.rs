@@ -84,6 +84,15 @@ impl Session {
         Ok(())
     }
 
+    /// The documents for which an index still waits.
+    pub(super) async fn pending(&mut self) -> Result<u64> {
+        let request = request("GET /v1/indexes", &self.address, Some(&self.key), None);
+        self.connection.succeed(&request).await?;
+        let indexes: serde_json::Value = serde_json::from_slice(self.connection.body())?;
+        let indexes = indexes["data"].as_array().context("no list of indexes")?;
+        Ok(indexes.iter().filter_map(|index| index["pending"].as_u64()).sum())
+    }
+
     /// The passages that the last search found.
     pub(super) fn hits(&self) -> Result<Vec<String>> {
         self.connection.strings("data", "text")
