@@ -71,7 +71,8 @@ async fn have_their_jobs(client: &Client, runs: &[ScheduleRun]) -> Result<()> {
 #[tier::faults]
 async fn a_thousand_schedules_fire_each_tick_once_while_owners_are_killed() {
     on_three_nodes(Options::default().set("storage.checkpoint_interval_s=2"), async |cluster| {
-        let (client, new) = (cluster.clients()?.with_retry(PATIENT), every(20, "all"));
+        let client = cluster.clients()?.with_retry(PATIENT);
+        let new = every(20, "all");
         let created = stream::iter(0..1000).map(|_| client.create_schedule(&new)).buffered(16);
         let all: Vec<_> = created.map_ok(|answer| answer.body).try_collect().await?;
         for tick in [1, 2] {

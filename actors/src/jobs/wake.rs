@@ -9,7 +9,8 @@ use crate::owned_shard::OwnedShard;
 
 /// Wakes the coordinator when it may have work, until the coordinator stops.
 pub(crate) fn watch(owned: &OwnedShard, coordinator: BoundedRef<Message>) {
-    let (mut effects, group) = (owned.group.effects(), owned.group.clone());
+    let mut effects = owned.group.effects();
+    let group = owned.group.clone();
     tokio::spawn(async move {
         let mut ticks = raft::ticks::ticks(INTERVAL);
         // While no job is open, the timer is off; the effect of a new job turns it on.

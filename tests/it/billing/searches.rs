@@ -152,7 +152,8 @@ pub(super) async fn a_stop_loses_no_record_and_no_count(cluster: &Cluster) -> Re
     let home = &tenant_on(cluster, "searching-stopped", json!({"per_day": 1000})).await?;
     let owner = cluster.clients_of(&home.key)?.usage().await?.meta.owner;
     let follower = (owner.and_then(|id| cluster.index_of(&id)).context("no owner")? + 1) % 3;
-    let (sent, url) = (search(home)?, cluster.url(follower));
+    let sent = search(home)?;
+    let url = cluster.url(follower);
     for _ in 0..BEFORE {
         sent.send(&url).await?.ok(200)?;
     }

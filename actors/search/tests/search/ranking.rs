@@ -167,7 +167,8 @@ fn equal_scores_are_paged_by_key_across_segments_and_uncommitted_texts() {
             index.commit().unwrap();
         }
     }
-    let (keywords, hidden) = (Keyword::all("rent fee"), HashSet::new());
+    let keywords = Keyword::all("rent fee");
+    let hidden = HashSet::new();
     let mut keys = Vec::new();
     for skip in (0..120).step_by(20) {
         let page = Page { skip, ..Page::first(20) };
