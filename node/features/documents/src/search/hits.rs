@@ -180,8 +180,8 @@ fn repeats(label: &str, marked: &str) -> bool {
     lines.any(|line| !line.is_empty() && label.contains(line) || line.contains(label))
 }
 
-/// The hits in the order of their matches, without those whose content is lost. A text is read once, and only if the
-/// excerpts of its matches do not suffice.
+/// The hits in the order of their matches. A text is read once, and only if the excerpts of its matches do not
+/// suffice. A hit that needs lost content is left out.
 pub(super) async fn read(
     app: &App,
     tenant: TenantId,
