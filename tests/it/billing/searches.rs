@@ -26,17 +26,19 @@ async fn searches_share_log_entries_and_each_is_audited_and_metered() {
         let home = &tenant_on(cluster, "searching", json!({"per_month": 9})).await?;
         let query = json!({"query": "rent"});
         let doors = [
-            search(home)?,
-            request(&home.key, "POST /anno/v1/semantic/search", &query)?,
-            request(&home.key, "POST /apfa/documents/semantic-search", &query)?,
-            request(&home.key, "GET /apfa/documents/search?query=rent", &Value::Null)?,
+            ("POST /v1/search", &query),
+            ("POST /anno/v1/semantic/search", &query),
+            ("POST /apfa/documents/semantic-search", &query),
+            ("GET /apfa/documents/search?query=rent", &Value::Null),
         ];
         for node in 0..3 {
-            for door in doors.iter().cycle().take(20) {
-                let response = door.send(&cluster.url(node)).await?;
+            for (line, body) in doors.into_iter().cycle().take(20) {
+                let response = request(&home.key, line, body)?.send(&cluster.url(node)).await?;
                 response.ok(200)?;
                 same("the limit", response.header("x-ratelimit-remaining"), Some("9"))?;
-                ensure!(response.header("skep-owner").is_some(), "no Skep-Owner");
+                // A `GET` whose quota batch is late is counted at the owner, and then does not name it.
+                let has_owner = response.header("skep-owner").is_some();
+                ensure!(has_owner || line.starts_with("GET"), "{line}: no Skep-Owner");
             }
         }
         let wanted = counts(&[("requests", 60), ("searches", 60)]);

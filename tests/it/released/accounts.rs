@@ -31,7 +31,8 @@ async fn account_of(cluster: &Cluster, tenant: &str, key: &str) -> Result<Value>
     let pipelines = list("/v1/pipelines").await?;
     same("runs", json!(column(&list("/v1/runs").await?, "status")), json!(["completed"]))?;
     let invoices = list("/v1/invoices").await?;
-    let first_invoice = invoices.as_array().and_then(|all| all.last()).context("no invoice")?;
+    // The end of each month since then adds one.
+    let first_invoice = items(&invoices).next().context("no invoice")?;
     let mut roles = column(&list("/v1/roles").await?, "name");
     roles.sort_by_key(ToString::to_string);
     let author = find(&list("/v1/users").await?, "name", "author")?;
