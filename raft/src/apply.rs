@@ -183,6 +183,26 @@ impl SharedState {
         self.unsynced.sync(self.group).await
     }
 
+    /// Syncs the blobs of the entries that a snapshot replaces. This replica may be one of the majority that has
+    /// acknowledged such an entry, even if it never applied it.
+    pub(crate) async fn sync_replaced_blobs(
+        &self,
+        log: &Log,
+        snapshot: &SnapshotMeta,
+    ) -> io::Result<()> {
+        let mut next = self.view().0.applied.map_or(0, |id| id.index + 1);
+        let end = snapshot.last_log_id.map_or(0, |id| id.index + 1);
+        loop {
+            let (blobs, after) = log.blobs(next..end)?;
+            for (tenant, content) in blobs {
+                self.unsynced.add(self.group, tenant, content);
+            }
+            self.unsynced.wait_synced(self.group).await;
+            let Some(after) = after else { return Ok(()) };
+            next = after;
+        }
+    }
+
     /// The blob store opens after the log was replayed, so the replay must not wait for it.
     fn has_too_many_blobs(&self) -> bool {
         self.unsynced.is_full() && self.view().0.has_checkpointer
@@ -298,23 +318,6 @@ impl Applier {
         Self { shared, checkpoint, outgoing, log }
     }
 
-    /// Syncs the blobs of the entries that a snapshot replaces. This replica may be one of the majority that has
-    /// acknowledged such an entry, even if it never applied it.
-    async fn sync_replaced_blobs(&self, snapshot: Option<LogId>) -> io::Result<()> {
-        let SharedState { group, unsynced, .. } = &self.shared;
-        let mut next = self.shared.view().0.applied.map_or(0, |id| id.index + 1);
-        let end = snapshot.map_or(0, |id| id.index + 1);
-        loop {
-            let (blobs, after) = self.log.blobs(next..end)?;
-            for (tenant, content) in blobs {
-                unsynced.add(*group, tenant, content);
-            }
-            unsynced.wait_synced(*group).await;
-            let Some(after) = after else { return Ok(()) };
-            next = after;
-        }
-    }
-
     fn apply_entry(&self, entry: LogEntry) -> Result<Response, io::Error> {
         let id = entry.log_id;
         match entry.payload {
@@ -388,7 +391,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let (shared, checkpoint) = (self.shared.clone(), self.checkpoint.clone());
         let ReceivedSnapshot { staged, loaded } =
             snapshot.into_arrived().map_err(io::Error::other)?;
-        self.sync_replaced_blobs(meta.last_log_id).await?;
+        // Entries may have arrived since the snapshot did.
+        self.shared.sync_replaced_blobs(&self.log, meta).await?;
         let installed = tokio::task::spawn_blocking(move || {
             // A checkpoint of the old state must not overwrite the new one.
             let _hold = checkpoint.lock();

@@ -223,6 +223,10 @@ impl Group {
         self.inner.replica
     }
 
+    pub(crate) fn shared(&self) -> &SharedState {
+        &self.inner.shared
+    }
+
     pub(crate) fn raft(&self) -> &Raft {
         &self.inner.raft
     }

@@ -82,7 +82,7 @@ impl Log {
             let span = self.log.span();
             let end = wanted.end.min(span.end);
             match self.entries(wanted.start.max(span.start), end, READ_BYTES_MAX) {
-                // The log was cut meanwhile. Of committed entries, the sender of the snapshot has the blobs.
+                // The log was cut meanwhile.
                 Err(_) if self.log.span() != span => {}
                 entries => break entries?,
             }

@@ -27,7 +27,7 @@ pub(crate) mod rpc;
 pub mod trust;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use frame::FRAME_BYTES_MAX;
 pub use hello::Peer;

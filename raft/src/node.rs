@@ -306,7 +306,7 @@ impl NodeHost {
         let dir = self.storage.checkpoints();
         let options = FileOptions::with_keys(self.keys()).on(self.space().clone());
         let options = options.with_cache(self.storage.cache_bytes / (SHARDS as usize + 1));
-        let log = Log::new(self.wal.group(group.0), self.keys().clone());
+        let log = self.log(group);
         let checked = log.clone();
         let checked = tokio::task::spawn_blocking(move || checked.is_authentic()).await;
         if !checked.map_err(|error| failed(error.to_string()))?? {
@@ -349,6 +349,7 @@ impl NodeHost {
             checkpoint,
             shared,
             raft,
+            log: self.wal.group(group.0),
             permits: Arc::clone(&self.checkpoint_permits),
             every: self.storage.every,
             keep_entries: self.storage.keep_entries,

@@ -1,6 +1,5 @@
 //! Decides when checkpoints are written, and purges the log behind them.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,6 +13,7 @@ use tracing::{debug, error};
 use super::{Checkpoint, CheckpointError, CheckpointHeader};
 use crate::apply::{SharedState, SnapshotCounters};
 use crate::types::Raft;
+use crate::wal::GroupLog;
 
 /// Checkpoints that a node writes at the same time, because they share a disk with the log.
 pub(crate) const CONCURRENT_MAX: usize = 1;
@@ -27,6 +27,8 @@ const KEPT_ENTRY_BYTES: u64 = 64 << 10;
 /// Most purges in a row that are left out while a snapshot is sent to a peer. The peer
 /// continues with the log after the snapshot, and would otherwise need another snapshot.
 const PURGE_DELAYS_MAX: u32 = 64;
+/// Longest wait until Raft knows a new checkpoint.
+const KNOWN_WITHIN: Duration = Duration::from_secs(5);
 /// Pause after a failed checkpoint.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
@@ -66,6 +68,7 @@ pub(crate) struct Checkpointer {
     pub(crate) checkpoint: Checkpoint,
     pub(crate) shared: SharedState,
     pub(crate) raft: Raft,
+    pub(crate) log: GroupLog,
     /// Shared by all groups of the node.
     pub(crate) permits: Arc<Semaphore>,
     pub(crate) every: Duration,
@@ -105,30 +108,6 @@ impl PurgeDelay {
     }
 }
 
-/// The size of the log between recent checkpoints.
-#[derive(Debug, Default)]
-struct KeptLog {
-    /// The index of each checkpoint, and the bytes of the entries since the one before.
-    spans: VecDeque<(u64, u64)>,
-    bytes: u64,
-    /// The entries up to this index are beyond the size that is kept.
-    surplus: u64,
-}
-
-impl KeptLog {
-    fn add(&mut self, index: u64, bytes: u64, bytes_max: u64) {
-        self.spans.push_back((index, bytes));
-        self.bytes += bytes;
-        while let Some(&(index, bytes)) = self.spans.front()
-            && self.bytes - bytes >= bytes_max
-        {
-            self.spans.pop_front();
-            self.bytes -= bytes;
-            self.surplus = index;
-        }
-    }
-}
-
 impl Checkpointer {
     /// Runs until the Raft core of the replica ends.
     pub(crate) async fn run(self: Arc<Self>) {
@@ -138,7 +117,6 @@ impl Checkpointer {
         let mut ended = self.raft.server_metrics();
         let mut verify_at = Instant::now() + VERIFY_AFTER * (group.0 + 1);
         let mut unpurged_bytes = 0;
-        let mut kept = KeptLog::default();
         self.shared.begin_checkpoints();
         loop {
             if Instant::now() >= verify_at {
@@ -155,16 +133,9 @@ impl Checkpointer {
             unpurged_bytes += bytes.unwrap_or(PURGE_BYTES);
             wait = match self.turn().await {
                 Ok(()) => {
-                    if let Some(bytes) = bytes {
-                        kept.add(
-                            self.stats.borrow().index,
-                            bytes,
-                            self.keep_entries.saturating_mul(KEPT_ENTRY_BYTES),
-                        );
-                    }
                     if unpurged_bytes >= PURGE_BYTES {
                         unpurged_bytes = 0;
-                        self.purge(kept.surplus).await;
+                        self.purge().await;
                     }
                     self.every
                 }
@@ -204,16 +175,25 @@ impl Checkpointer {
         Err(failure)
     }
 
-    /// Purges the log behind the checkpoint, unless Raft knows this checkpoint already.
-    async fn purge(&self, surplus: u64) {
-        let known = self.raft.metrics().borrow_watched().snapshot;
-        let is_new = self.checkpoint.head().map(|head| head.applied) > known;
-        if !is_new || self.purge_delay.is_needed(self.shared.counts()) {
+    /// Purges the log behind the checkpoint. Raft keeps a number of entries, whatever their size.
+    async fn purge(&self) {
+        let Some(applied) = self.checkpoint.head().map(|head| head.applied) else { return };
+        let kept = applied.index.saturating_sub(self.keep_entries) + 1..applied.index + 1;
+        let bytes = self.keep_entries.saturating_mul(KEPT_ENTRY_BYTES);
+        let surplus = self.log.last_before_bytes(kept, bytes);
+        let is_new = Some(applied) > self.raft.metrics().borrow_watched().snapshot;
+        if !is_new && surplus.is_none() || self.purge_delay.is_needed(self.shared.counts()) {
             return;
         }
         let purged = async {
-            self.raft.trigger().snapshot().await?;
-            if surplus > 0 { self.raft.trigger().purge_log(surplus).await } else { Ok(()) }
+            if is_new {
+                self.raft.trigger().snapshot().await?;
+            }
+            let Some(surplus) = surplus else { return Ok(()) };
+            // Raft purges only up to the checkpoint that it knows. After a timeout, the next turn purges the rest.
+            let wait = self.raft.wait(Some(KNOWN_WITHIN));
+            let _ = wait.metrics(|it| it.snapshot >= Some(applied), "checkpoint known").await;
+            self.raft.trigger().purge_log(surplus).await
         };
         if let Err(error) = purged.await {
             debug!(group = %self.checkpoint.group(), %error, "log not purged");
@@ -259,16 +239,6 @@ impl Checkpointer {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_log_keeps_the_newest_spans_that_reach_its_size() {
-        let mut kept = KeptLog::default();
-        let surplus = [(10, 60), (20, 60), (30, 60), (40, 500)].map(|(index, bytes)| {
-            kept.add(index, bytes, 100);
-            kept.surplus
-        });
-        assert_eq!(surplus, [0, 0, 10, 30]);
-    }
 
     #[test]
     fn the_log_is_kept_while_a_peer_takes_a_state_and_not_for_ever() {

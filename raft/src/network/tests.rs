@@ -44,6 +44,11 @@ fn wall() -> Time {
     Time(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64)
 }
 
+/// The connections of a node that knows no other.
+pub(crate) fn lone_node() -> Arc<Peers> {
+    Peers::new(Cluster::new(1).node(1), BTreeMap::new())
+}
+
 /// The authority of a cluster, and the directory of its nodes.
 struct Cluster {
     id: ClusterId,

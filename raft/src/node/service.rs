@@ -27,6 +27,9 @@ use crate::network::trust::CertificateAuthority;
 use crate::network::{Kind, Peer, Service};
 use crate::types::{AppendRequest, AppendResponse, Snapshot, SnapshotData, VoteRequest};
 
+#[cfg(test)]
+mod tests;
+
 /// Request of a new node to join the cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct JoinRequest {
@@ -215,6 +218,8 @@ async fn serve(
             let arrived = blocking(host, finish).await?;
             crate::failpoint::hit("host-staged");
             let meta = arrived.loaded.head.meta();
+            // After a conflict, Raft cuts all entries that it does not know as committed before it installs a snapshot.
+            own.shared().sync_replaced_blobs(&host.log(group), &meta).await.map_err(text)?;
             let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(Box::new(arrived)) };
             let installed = own.raft().install_full_snapshot(vote, snapshot).await;
             let installed = installed.map_err(text)?;

@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use encryption::Keyring;
+use protocol::GroupId;
 
 use super::NodeHost;
+use crate::log::Log;
 use crate::space::Space;
 use crate::unsynced::UnsyncedBlobs;
 
@@ -75,6 +77,10 @@ impl NodeHost {
     #[must_use]
     pub fn unsynced(&self) -> &UnsyncedBlobs {
         &self.unsynced
+    }
+
+    pub(super) fn log(&self, group: GroupId) -> Log {
+        Log::new(self.wal.group(group.0), self.keys().clone())
     }
 }
 

@@ -82,6 +82,18 @@ impl GroupLog {
         locked(&self.group.state).view.entries.clone()
     }
 
+    /// The last index in `range` after which its synced entries still have `bytes`.
+    pub(crate) fn last_before_bytes(&self, range: Range<u64>, bytes: u64) -> Option<u64> {
+        let mut later = 0;
+        for (&index, slot) in locked(&self.group.state).index.entries.range(range).rev() {
+            if later >= bytes {
+                return Some(index);
+            }
+            later += u64::from(slot.location.length);
+        }
+        None
+    }
+
     /// Term and index of the last entry; `None` if the log is empty (see [`Self::purged`] then).
     pub fn last(&self) -> Option<(u64, u64)> {
         let state = locked(&self.group.state);

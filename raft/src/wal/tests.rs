@@ -174,6 +174,19 @@ fn a_restart_sees_all_that_was_acknowledged() {
 }
 
 #[test]
+fn the_size_of_the_entries_is_known_after_a_restart() {
+    let dir = directory();
+    let wal = open(&dir, roomy());
+    run(wal.group(1).host(1)).unwrap();
+    append(&wal, 1, 1, 1..10);
+    let copy = crashed(dir.path());
+    let restarted = open(&copy, roomy());
+    // Each entry has three bytes.
+    let last = [6, 7, 21, 22].map(|bytes| restarted.group(1).last_before_bytes(1..9, bytes));
+    assert_eq!(last, [Some(6), Some(5), Some(1), None]);
+}
+
+#[test]
 fn entries_can_be_read_before_they_are_durable() {
     let dir = directory();
     let wal = open(&dir, roomy());
