@@ -306,6 +306,12 @@ impl TextIndex {
         self.total[Level::Passage as usize].units
     }
 
+    /// The number of the passages of one text.
+    #[must_use]
+    pub fn passages_of(&self, key: Key) -> u64 {
+        self.sizes.get(&key).map_or(0, |sizes| sizes[Level::Passage as usize].units)
+    }
+
     pub fn insert(&mut self, key: Key, text: Analysed) {
         self.remove(key);
         for unit in text.units.iter() {

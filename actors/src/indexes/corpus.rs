@@ -78,6 +78,8 @@ pub(super) struct State {
     pub(super) spaces: HashMap<SpaceId, Space>,
     /// Only a node that has owned the shard has them.
     pub(super) verdicts: Option<(DetectorId, Progress)>,
+    /// The passages of the documents that are not pending there. Clients poll the status, so it must not count them.
+    pub(super) judged_passages: u64,
 }
 
 /// An indexed document.
@@ -181,6 +183,7 @@ impl Corpus {
             generations: None,
             spaces: HashMap::new(),
             verdicts: None,
+            judged_passages: 0,
         };
         Ok(Self {
             tenant,
@@ -291,6 +294,9 @@ impl State {
             self.unlink(key, &entry, None);
         }
         self.restricted.remove(&key);
+        if self.verdicts.as_ref().is_some_and(|(_, progress)| !progress.pending.contains(&id)) {
+            self.judged_passages -= self.text.passages_of(key);
+        }
         self.text.remove(key);
         for space in self.spaces.values_mut() {
             space.index.remove(key);

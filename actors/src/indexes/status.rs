@@ -73,9 +73,10 @@ fn status(
     };
     let verdicts =
         state.verdicts.as_ref().zip(detector).map(|((_, progress), (model, is_judging))| {
-            let pending = progress.pending.iter().filter_map(|id| state.keys.get(id));
-            let passages =
-                state.text.without(&pending.chain(&hidden).copied().collect()).passages() as usize;
+            let judged =
+                hidden.iter().filter(|key| !progress.pending.contains(&state.entries[*key].id));
+            let hidden_passages: u64 = judged.map(|&key| state.text.passages_of(key)).sum();
+            let passages = (state.judged_passages - hidden_passages) as usize;
             let shown = IndexStatus { model: Some(model), passages, ..of("verdict", "active") };
             let shown = with_progress(shown, progress);
             // Clients wait until no index has pending documents.

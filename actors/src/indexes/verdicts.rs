@@ -63,6 +63,7 @@ impl Indexes {
         let mut state = corpus.state.write().await;
         if state.verdicts.as_ref().map(|(known, _)| *known) != detector {
             state.verdicts = detector.map(|detector| (detector, Progress::of(state.keys.keys())));
+            state.judged_passages = 0;
         }
         let Some((detector, progress)) = &mut state.verdicts else { return Ok(None) };
         let detector = *detector;
@@ -247,6 +248,7 @@ async fn read_some(
         {
             progress.clean.extend(record.attacks.is_empty().then_some(record.content));
             progress.remove(document);
+            state.judged_passages += state.text.passages_of(record.content);
         }
     }
     Ok(true)

@@ -182,13 +182,15 @@ async fn stored_verdicts_spare_a_search_its_scans_and_follow_edits() {
         tokio::time::sleep(TWO_TURNS).await;
         let status = index(cluster, "verdict").await?;
         same("before the next search", (status.documents, status.pending), (2, 0))?;
+        same("passages of the other documents", status.passages, 2)?;
         ask(cluster, "POST /v1/search", json!({"query": "receipt"})).await?;
-        judged(cluster).await?;
+        same("passages after an edit", judged(cluster).await?.passages, 42)?;
         same("after an edit", quarantined().await?, 3)?;
         // A second scan of the one passage tells an attack from a suspect sentence.
         same("scans of the edit", counted(cluster, 0, SCANNED).await? - before, 2)?;
 
         client.delete_document(&long, None).await?;
+        same("passages after a deletion", judged(cluster).await?.passages, 2)?;
         let records = format!("/v1/tenants/{}/records", cluster.tenant()?.id);
         let page = operator(cluster, 0, "GET", &records, None).await?.ok(200)?;
         same(
