@@ -81,6 +81,28 @@ async fn texts_around_the_limits_of_an_entry_are_read_at_once_on_every_node() {
     .await;
 }
 
+#[tier::api]
+async fn a_text_that_outgrows_its_entry_and_shrinks_again_is_read_on_every_node() {
+    on_shared_nodes(async |cluster| {
+        let key = &cluster.tenant()?.api_key;
+        let target = format!("/v1/documents/{}", store(cluster, json!({"text": "Short."})).await?);
+        let texts = [too_long("longer"), "Short.".to_owned(), too_long("again"), "End.".to_owned()];
+        for (step, content) in texts.into_iter().enumerate() {
+            let body = json!({"text": content});
+            call(cluster, step % NODES, key, "PUT", &format!("{target}/text"), Some(&body))
+                .await?
+                .ok(200)?;
+            for i in 0..NODES {
+                let read =
+                    call(cluster, i, key, "GET", &format!("{target}?text=true"), None).await?;
+                ensure!(read.ok(200)?["text"] == content, "step {step} differs on node {i}");
+            }
+        }
+        Ok(())
+    })
+    .await;
+}
+
 async fn jobs_take_two_entries(cluster: &Cluster) -> Result<()> {
     let mut indexes = Vec::new();
     for number in 0..=TRIES {

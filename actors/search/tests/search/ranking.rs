@@ -195,7 +195,8 @@ fn skipping_changes_no_hit_and_no_score_at_any_step_of_a_commit() {
     let mut changes = Vec::new();
     for (step, keys) in [0..2_500, 2_400..2_700, 2_698..2_710, 0..3].into_iter().enumerate() {
         for key in keys {
-            let text = text(12);
+            // A bound must hold for the shortest and the longest text of a block.
+            let text = text(if key % 9 == 1 && key % 400 != 0 { 250 } else { 12 });
             let analysed = Analysed::new("", &text);
             stored.insert(key, analysed.clone());
             scanned.insert(key, analysed);
@@ -216,10 +217,11 @@ fn skipping_changes_no_hit_and_no_score_at_any_step_of_a_commit() {
             let tolerance = Tolerance { completes_last_word: round > 8, corrects_typos: false };
             let by_vector = (round % 4 == 0).then_some((&vectors, &[1.0, 0.0][..]));
             let question = text(6);
+            let limit = [10, 10, 1, 10, 300][round % 5];
             let [skipped, exhaustive] = [&stored, &scanned].map(|index| {
                 let index = index.without(&hidden);
                 let keywords = index.spell(&question, tolerance, &|| false).unwrap().keywords;
-                rank(&index, &keywords, by_vector, Page::first(10), &|| false).unwrap().unwrap()
+                rank(&index, &keywords, by_vector, Page::first(limit), &|| false).unwrap().unwrap()
             });
             assert_eq!(skipped, exhaustive, "{question} in step {step}");
         }
