@@ -78,7 +78,7 @@ pub(super) struct State {
     pub(super) spaces: HashMap<SpaceId, Space>,
     /// Only a node that has owned the shard has them.
     pub(super) verdicts: Option<(DetectorId, Progress)>,
-    /// The passages of the documents that are not pending there. Clients poll the status, so it must not count them.
+    /// The number of passages in the documents that have all their verdicts. It is kept, because clients poll it.
     pub(super) judged_passages: u64,
 }
 

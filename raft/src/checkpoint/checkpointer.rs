@@ -175,7 +175,7 @@ impl Checkpointer {
         Err(failure)
     }
 
-    /// Purges the log behind the checkpoint. Raft keeps a number of entries, whatever their size.
+    /// Purges the log behind the checkpoint. Raft bounds only the number of the kept entries; this bounds their bytes.
     async fn purge(&self) {
         let Some(applied) = self.checkpoint.head().map(|head| head.applied) else { return };
         let kept = applied.index.saturating_sub(self.keep_entries) + 1..applied.index + 1;
@@ -192,7 +192,10 @@ impl Checkpointer {
             let Some(surplus) = surplus else { return Ok(()) };
             // Raft purges only up to the checkpoint that it knows. After a timeout, the next turn purges the rest.
             let wait = self.raft.wait(Some(KNOWN_WITHIN));
-            let _ = wait.metrics(|it| it.snapshot >= Some(applied), "checkpoint known").await;
+            if let Err(error) = wait.metrics(|it| it.snapshot >= Some(applied), "checkpoint").await
+            {
+                debug!(group = %self.checkpoint.group(), %error, "checkpoint not known to Raft yet");
+            }
             self.raft.trigger().purge_log(surplus).await
         };
         if let Err(error) = purged.await {

@@ -82,7 +82,7 @@ impl GroupLog {
         locked(&self.group.state).view.entries.clone()
     }
 
-    /// The last index in `range` after which its synced entries still have `bytes`.
+    /// The newest entry of `range` that can be purged so that at least `bytes` of its synced entries remain.
     pub(crate) fn last_before_bytes(&self, range: Range<u64>, bytes: u64) -> Option<u64> {
         let mut later = 0;
         for (&index, slot) in locked(&self.group.state).index.entries.range(range).rev() {
