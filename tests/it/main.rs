@@ -13,6 +13,7 @@ mod anonymize;
 mod answers;
 mod audit;
 mod audit_retention;
+mod aws_roles;
 mod backup;
 mod backup_s3;
 mod bad_input;

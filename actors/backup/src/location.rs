@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::credentials::{Credentials, CredentialsError};
+use base::credentials::{CredentialSettings, Credentials, CredentialsError, RoleSettings};
 use object_store::client::HttpClient;
 use serde::Deserialize;
 
@@ -28,6 +28,7 @@ pub struct S3 {
     pub plain_http: bool,
     /// Empty selects the environment variables.
     pub credentials_file: String,
+    pub role: RoleSettings,
     pub timeout_s: u16,
 }
 
@@ -48,6 +49,8 @@ pub enum BackupLocationError {
     Region,
     #[error("s3.timeout_s must be {} to {}", TIMEOUT_S.start(), TIMEOUT_S.end())]
     Timeout,
+    #[error(transparent)]
+    Credentials(#[from] CredentialsError),
 }
 
 /// A location of backups. Clones share their state.
@@ -79,13 +82,20 @@ pub(super) struct Endpoint {
     pub(super) authority: String,
 }
 
+impl S3 {
+    #[must_use]
+    pub fn credentials(&self) -> CredentialSettings<'_> {
+        CredentialSettings { section: "s3", file: &self.credentials_file, role: Some(&self.role) }
+    }
+}
+
 impl BackupLocation {
     /// Checks that there are credentials, so that a mistake is reported when a node starts and not by a backup at
     /// night. Reads a small file.
     pub fn check(&self) -> Result<(), CredentialsError> {
         match self {
             Self::Directory(_) => Ok(()),
-            Self::Bucket(bucket) => bucket.credentials.read().map(drop),
+            Self::Bucket(bucket) => bucket.credentials.provider().map(drop),
         }
     }
 
@@ -123,7 +133,7 @@ impl BackupLocation {
             region,
             path_style: s3.path_style,
             endpoint: Endpoint::parse(&s3.endpoint, s3.plain_http)?,
-            credentials: Credentials::find(&s3.credentials_file, variable),
+            credentials: Credentials::select(s3.credentials(), &s3.region, variable)?,
             timeout: Duration::from_secs(u64::from(s3.timeout_s)),
             client: OnceLock::new(),
         })))
@@ -208,6 +218,7 @@ mod tests {
             path_style: true,
             plain_http: false,
             credentials_file: String::new(),
+            role: Default::default(),
             timeout_s: 30,
         }
     }

@@ -5,8 +5,14 @@ use std::fmt;
 use std::io::{self, Read as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use object_store::aws::AwsCredential;
+use object_store::StaticCredentialProvider;
+use object_store::aws::{AwsCredential, AwsCredentialProvider};
+
+mod role;
+
+pub use role::{Role, RoleError, RoleSettings, RoleSource};
 
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
@@ -22,12 +28,16 @@ const ROOT: u32 = 0;
 /// Why there are no credentials. The text names files, lines and variables, but never their content.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialsError {
-    #[error("there are no credentials: set {KEY_ID} and {SECRET}, or s3.credentials_file")]
+    #[error(
+        "there are no credentials: set {KEY_ID} and {SECRET}, or s3.credentials_file, or s3.role.source"
+    )]
     None,
     #[error("{0} has a character that cannot be in a header")]
     Unprintable(&'static str),
-    #[error("s3.credentials_file must be an absolute path")]
-    Relative,
+    #[error("{0}.credentials_file must be an absolute path")]
+    Relative(&'static str),
+    #[error(transparent)]
+    Role(#[from] RoleError),
     #[error("{}: {cause}", path.display())]
     Unreadable { path: PathBuf, cause: String },
     #[error("{}: others than its owner can read it (mode {mode:o}); run chmod 600", path.display())]
@@ -38,14 +48,25 @@ pub enum CredentialsError {
     Lacks { path: PathBuf, what: &'static str },
 }
 
+/// The settings that select the credentials for one service.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct CredentialSettings<'a> {
+    /// `s3` or `kms`, for errors.
+    pub section: &'static str,
+    pub file: &'a str,
+    pub role: Option<&'a RoleSettings>,
+}
+
 /// Source of the credentials.
 #[derive(Debug)]
 pub enum Credentials {
-    Nowhere,
+    /// Reported on use, so that settings can be checked on a machine without credentials.
+    Missing(CredentialsError),
     /// Copied from the environment when the process started.
     Environment(Keys),
     /// Read again for each backup, so that new credentials need no restart.
     File(PathBuf),
+    Role(Arc<Role>),
 }
 
 /// An access key and its secret, with a session token if they are temporary.
@@ -57,26 +78,53 @@ pub struct Keys {
 }
 
 impl Credentials {
-    /// Selects the file if one is configured, otherwise the environment. Missing credentials are reported only by
-    /// [`Self::read`], so that settings can be checked on a machine without credentials.
-    pub fn find(file: &str, variable: &dyn Fn(&str) -> Option<String>) -> Self {
-        if !file.is_empty() {
-            return Self::File(PathBuf::from(file));
-        }
-        let of = |name: &str| variable(name).filter(|value| !value.is_empty());
-        match (of(KEY_ID), of(SECRET)) {
-            (Some(id), Some(secret)) => Self::Environment(Keys { id, secret, token: of(TOKEN) }),
-            (None | Some(_), None) | (None, Some(_)) => Self::Nowhere,
+    /// Selects the role or the file if one is configured, otherwise the environment. A role uses STS in `region`.
+    pub fn select(
+        settings: CredentialSettings<'_>,
+        region: &str,
+        variable: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Self, CredentialsError> {
+        let CredentialSettings { section, file, role } = settings;
+        match role.map_or(Ok(None), |role| role.parse(section, region, variable)) {
+            Ok(Some(role)) => Ok(Self::Role(Arc::new(role))),
+            Ok(None) if file.is_empty() => Ok(Self::of_environment(variable)),
+            Ok(None) if Path::new(file).is_absolute() => Ok(Self::File(file.into())),
+            Ok(None) => Ok(Self::Missing(CredentialsError::Relative(section))),
+            Err(error @ RoleError::Invalid(_)) => Err(error.into()),
+            Err(error) => Ok(Self::Missing(error.into())),
         }
     }
 
-    /// Reads the current credentials. Blocks on a small file, so it must not run on an executor thread.
-    pub fn read(&self) -> Result<Keys, CredentialsError> {
-        match self {
-            Self::Nowhere => Err(CredentialsError::None),
-            Self::Environment(keys) => keys.clone().sound(),
-            Self::File(path) if path.is_absolute() => parse(path, &read_private(path)?),
-            Self::File(_) => Err(CredentialsError::Relative),
+    /// The provider for an S3 client. Blocks on a small file, so it must not run on an executor thread.
+    pub fn provider(&self) -> Result<AwsCredentialProvider, CredentialsError> {
+        let keys = match self {
+            Self::Missing(error) => return Err(error.clone()),
+            Self::Environment(keys) => keys.clone().sound()?,
+            Self::File(path) => parse(path, &read_private(path)?)?,
+            Self::Role(role) => {
+                role.check()?;
+                return Ok(role.clone());
+            }
+        };
+        Ok(Arc::new(StaticCredentialProvider::new(keys.into_credential())))
+    }
+
+    /// The credentials for one request.
+    pub(crate) async fn current(self: Arc<Self>) -> Result<Arc<AwsCredential>, CredentialsError> {
+        if let Self::Role(role) = &*self {
+            return Ok(role.current().await?);
+        }
+        // The task fails only while the process ends, and a provider of fixed keys never does.
+        let provider = tokio::task::spawn_blocking(move || self.provider()).await;
+        let provider = provider.map_err(|_| CredentialsError::None)??;
+        provider.get_credential().await.map_err(|_| CredentialsError::None)
+    }
+
+    fn of_environment(variable: &dyn Fn(&str) -> Option<String>) -> Self {
+        let of = |name: &str| variable(name).filter(|value| !value.is_empty());
+        match of(KEY_ID).zip(of(SECRET)) {
+            Some((id, secret)) => Self::Environment(Keys { id, secret, token: of(TOKEN) }),
+            None => Self::Missing(CredentialsError::None),
         }
     }
 }
@@ -92,7 +140,7 @@ impl Keys {
         Ok(self)
     }
 
-    pub fn into_credential(self) -> AwsCredential {
+    fn into_credential(self) -> AwsCredential {
         AwsCredential { key_id: self.id, secret_key: self.secret, token: self.token }
     }
 }
@@ -179,8 +227,7 @@ mod tests {
         let path = dir.path().join("keys");
         std::fs::write(&path, text).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-        let none = |_: &str| None;
-        let keys = Credentials::find(path.to_str().unwrap(), &none).read();
+        let keys = read_private(&path).and_then(|text| parse(&path, &text));
         let message = |error: CredentialsError| {
             error.to_string().replace(path.to_str().unwrap(), "FILE").replace("hidden", "SHOWN")
         };
@@ -247,9 +294,9 @@ mod tests {
                 _ => None,
             }
         };
-        let found = Credentials::find("", &variable("hidden")).read();
-        assert_eq!(found.map(|keys| keys.token), Ok(None));
-        let refused = Credentials::find("", &variable("")).read();
-        assert_eq!(refused.map(|keys| keys.id), Err(CredentialsError::None));
+        let found = Credentials::of_environment(&variable("hidden"));
+        assert!(matches!(found, Credentials::Environment(Keys { token: None, .. })));
+        let refused = Credentials::of_environment(&variable("")).provider();
+        assert_eq!(refused.map(drop), Err(CredentialsError::None));
     }
 }

@@ -8,6 +8,7 @@ pub mod grant;
 pub mod host_names;
 pub mod metrics;
 pub mod node_keys;
+mod origin;
 pub mod pepper;
 pub mod root_key;
 pub mod shares;

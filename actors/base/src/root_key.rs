@@ -8,6 +8,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use raft::boxed;
 
+use crate::credentials::CredentialSettings;
+
 mod file;
 mod kms;
 mod reference;
@@ -41,8 +43,8 @@ pub struct RootKeys {
 pub struct RootKeySettings<'a> {
     pub root_key: &'a str,
     pub previous_root_key: &'a str,
-    /// The file with the credentials for AWS.
-    pub credentials_file: &'a str,
+    /// The credentials for AWS KMS.
+    pub credentials: CredentialSettings<'a>,
 }
 
 /// A key that was unwrapped.
@@ -80,7 +82,7 @@ impl RootKeys {
             if text.is_empty() {
                 return Ok(None);
             }
-            let key = RootKey::parse(text, settings.credentials_file, variable);
+            let key = RootKey::parse(text, settings.credentials, variable);
             key.map(|key| Some(Arc::new(key))).map_err(|error| error.about(setting))
         };
         Ok(Self {
@@ -148,13 +150,13 @@ impl RootKeys {
 impl RootKey {
     fn parse(
         text: &str,
-        credentials_file: &str,
+        credentials: CredentialSettings<'_>,
         variable: Variables<'_>,
     ) -> Result<Self, RootKeyError> {
         match text.split_once(':') {
             Some((file::KIND, path)) => KeyFile::parse(path).map(Self::File),
             Some((vault::KIND, url)) => TransitKey::parse(url, variable).map(Self::Vault),
-            Some((kms::KIND, arn)) => KmsKey::parse(arn, credentials_file, variable).map(Self::Kms),
+            Some((kms::KIND, arn)) => KmsKey::parse(arn, credentials, variable).map(Self::Kms),
             Some(_) | None => Err(refused("must be file:PATH, vault:URL/MOUNT/KEY or aws-kms:ARN")),
         }
     }

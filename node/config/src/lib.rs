@@ -29,7 +29,7 @@ mod tls;
 
 pub use documents::{Answers, Ocr};
 pub use earlier::put_earlier_first;
-pub use encryption::Encryption;
+pub use encryption::{Encryption, Kms};
 pub use environment::{
     Meaning, Variables, WITHOUT_FLAG, boolean, environment, is_service, set_lines,
 };
@@ -62,6 +62,7 @@ pub struct Config {
     pub traces: Traces,
     pub storage: Storage,
     pub encryption: Encryption,
+    pub kms: Kms,
     pub backup: Backup,
     pub uploads: Uploads,
     pub s3: S3,
@@ -289,7 +290,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Config, ConfigError> {
     config.http.tls.check()?;
     config.mail.parse()?;
     config.payments.check()?;
-    config.encryption.parse(&config.s3, &secrets)?;
+    config.encryption.parse(&config.kms, &config.s3, &secrets)?;
     config.uploads.parsed_location = match config.uploads.location.as_str() {
         "" => None,
         bucket if bucket.starts_with("s3://") => {
@@ -334,7 +335,7 @@ pub fn root_keys(sources: &Sources<'_>) -> Result<RootKeys, ConfigError> {
     let mut table = merged(sources)?;
     let secrets = Secrets::take(&mut table, sources)?;
     let mut encryption: Encryption = section(&mut table, "encryption")?;
-    encryption.parse(&section(&mut table, "s3")?, &secrets)?;
+    encryption.parse(&section(&mut table, "kms")?, &section(&mut table, "s3")?, &secrets)?;
     Ok(encryption.root_keys)
 }
 
@@ -349,7 +350,7 @@ fn parse_location(
     s3: &S3,
     secrets: &Secrets<'_>,
 ) -> Result<BackupLocation, ConfigError> {
-    let place = BackupLocation::parse(text, s3, &|name| secrets.variable(name));
+    let place = BackupLocation::parse(text, s3, &|name| secrets.variable_for("s3", name));
     place.map_err(|error| ConfigError::Value(format!("{key}: {error}")))
 }
 

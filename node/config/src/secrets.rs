@@ -1,5 +1,7 @@
 //! The settings that are or contain a secret. Each may be a reference, which is read when the settings are loaded.
 
+use std::collections::BTreeMap;
+
 use base::root_key::{Reference, RootKeyError};
 use serde::Deserialize;
 use toml::{Table, Value};
@@ -11,7 +13,9 @@ const KEYS: [&str; 4] =
     ["answers.key", "inference.embeddings_key", "payments.api_key", "payments.webhook_secret"];
 /// The settings that are a URL, which may have a password.
 pub(crate) const URLS: [&str; 1] = ["mail.url"];
-/// The credentials for AWS in the section `s3`, each with the variable that it replaces.
+/// The sections that have credentials for AWS.
+const AWS_SECTIONS: [&str; 2] = ["s3", "kms"];
+/// The credentials in such a section, each with the variable that it replaces.
 const AWS: [(&str, &str); 3] = [
     ("access_key_id", "AWS_ACCESS_KEY_ID"),
     ("secret_access_key", "AWS_SECRET_ACCESS_KEY"),
@@ -25,8 +29,8 @@ pub struct Secret(String);
 /// The environment, in which the credentials of the settings replace those of the variables.
 pub(crate) struct Secrets<'a> {
     environment: &'a [(String, String)],
-    /// Names of variables with their values; empty if the settings have no credentials.
-    aws: Vec<(&'static str, String)>,
+    /// For each section that has credentials, their values by the names of the variables.
+    aws: BTreeMap<&'static str, BTreeMap<&'static str, String>>,
 }
 
 impl Secret {
@@ -40,22 +44,10 @@ impl Secret {
 impl<'a> Secrets<'a> {
     /// Takes the credentials for AWS out of a table of all settings, and reads those that are references.
     pub(crate) fn take(table: &mut Table, sources: &'a Sources<'_>) -> Result<Self, ConfigError> {
-        let mut secrets = Self { environment: &sources.environment, aws: Vec::new() };
-        let Some(Value::Table(s3)) = table.get_mut("s3") else { return Ok(secrets) };
-        let mut aws = Vec::new();
-        for (name, variable) in AWS {
-            let Some(Value::String(text)) = s3.remove(name) else { continue };
-            aws.push((variable, secrets.read(&format!("s3.{name}"), &text)?));
-        }
-        let is_set: Vec<bool> = aws.iter().map(|(_, value)| !value.is_empty()).collect();
-        let has_file = s3.get("credentials_file").and_then(Value::as_str) != Some("");
-        match is_set[..] {
-            [false, false, false] => {}
-            [true, true, _] if !has_file => secrets.aws = aws,
-            _ => {
-                let wrong = "set s3.access_key_id and s3.secret_access_key together, and without \
-                             s3.credentials_file";
-                return Err(ConfigError::Value(wrong.to_owned()));
+        let mut secrets = Self { environment: &sources.environment, aws: BTreeMap::new() };
+        for section in AWS_SECTIONS {
+            if let Some(Value::Table(settings)) = table.get_mut(section) {
+                secrets.take_keys(section, settings)?;
             }
         }
         Ok(secrets)
@@ -71,11 +63,50 @@ impl<'a> Secrets<'a> {
         Ok(())
     }
 
-    pub(crate) fn variable(&self, name: &str) -> Option<String> {
-        let of_settings = self.aws.iter().find(|(variable, _)| *variable == name);
-        let of_environment = || self.environment.iter().find(|(variable, _)| variable == name);
-        let value = of_settings.map(|(_, value)| value);
-        value.or_else(|| of_environment().map(|(_, value)| value)).cloned()
+    pub(crate) fn has_keys(&self, section: &str) -> bool {
+        self.aws.contains_key(section)
+    }
+
+    /// A variable as the service of a section sees it.
+    pub(crate) fn variable_for(&self, section: &str, name: &str) -> Option<String> {
+        let of_settings = self.aws.get(section).and_then(|keys| keys.get(name));
+        of_settings.cloned().or_else(|| self.variable(name))
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        let found = self.environment.iter().find(|(variable, _)| variable == name);
+        found.map(|(_, value)| value.clone())
+    }
+
+    fn take_keys(
+        &mut self,
+        section: &'static str,
+        settings: &mut Table,
+    ) -> Result<(), ConfigError> {
+        let mut keys = Vec::new();
+        for (name, variable) in AWS {
+            let Some(Value::String(text)) = settings.remove(name) else { continue };
+            keys.push((variable, self.read(&format!("{section}.{name}"), &text)?));
+        }
+        let is_set: Vec<bool> = keys.iter().map(|(_, value)| !value.is_empty()).collect();
+        let has_file = settings["credentials_file"].as_str() != Some("");
+        let has_role = settings["role"]["source"].as_str() != Some("none");
+        if has_role && (has_file || is_set.contains(&true)) {
+            return Err(ConfigError::Value(format!(
+                "set {section}.role.source without {section}.credentials_file and {section}.access_key_id"
+            )));
+        }
+        match is_set[..] {
+            [false, false, false] => Ok(()),
+            [true, true, _] if !has_file => {
+                self.aws.insert(section, keys.into_iter().collect());
+                Ok(())
+            }
+            _ => Err(ConfigError::Value(format!(
+                "set {section}.access_key_id and {section}.secret_access_key together, and without \
+                 {section}.credentials_file"
+            ))),
+        }
     }
 
     fn read(&self, key: &str, text: &str) -> Result<String, RootKeyError> {
@@ -90,7 +121,9 @@ impl<'a> Secrets<'a> {
 
 /// The keys of the settings whose whole value is a secret.
 pub(crate) fn keys() -> impl Iterator<Item = String> {
-    let aws = AWS.into_iter().map(|(name, _)| format!("s3.{name}"));
+    let aws = AWS_SECTIONS
+        .into_iter()
+        .flat_map(|section| AWS.map(|(name, _)| format!("{section}.{name}")));
     KEYS.into_iter().map(str::to_owned).chain(aws)
 }
 
@@ -153,6 +186,16 @@ mod tests {
         let config = loaded(&[bucket, id, ("s3.secret_access_key", "env:SECRET")]).unwrap();
         assert_eq!(config.backup.parsed_location.unwrap().check(), Ok(()));
         assert!(loaded(&[bucket, id]).unwrap_err().contains("together"));
+    }
+
+    #[test]
+    fn the_keys_of_kms_do_not_reach_the_bucket_and_exclude_a_role() {
+        let id = ("kms.access_key_id", "AKIA");
+        let secret = ("kms.secret_access_key", "hidden");
+        let config = loaded(&[id, secret, ("backup.location", "s3://backups")]).unwrap();
+        assert!(config.backup.parsed_location.unwrap().check().is_err());
+        let error = loaded(&[id, secret, ("kms.role.source", "container")]).unwrap_err();
+        assert!(error.starts_with("set kms.role.source without"), "{error}");
     }
 
     #[test]

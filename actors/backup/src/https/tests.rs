@@ -102,6 +102,7 @@ async fn store(address: SocketAddr) -> Store {
         path_style: true,
         plain_http: true,
         credentials_file: String::new(),
+        role: Default::default(),
         timeout_s: 30,
     };
     let location =

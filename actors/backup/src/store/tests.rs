@@ -6,10 +6,11 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard};
 
 use object_store::client::{
-    HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
 
 use super::super::location::S3;
+use super::bucket::RETRIES_MAX;
 use super::*;
 
 /// State of the fake bucket.
@@ -116,6 +117,7 @@ async fn store(fake: &Fake) -> Store {
         path_style: true,
         plain_http: false,
         credentials_file: String::new(),
+        role: Default::default(),
         timeout_s: 30,
     };
     let location =

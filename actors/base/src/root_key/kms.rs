@@ -1,4 +1,4 @@
-//! A root key in AWS KMS. Credentials come from the settings or the environment, never from a metadata service.
+//! A root key in AWS KMS.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,9 +9,10 @@ use http::Request;
 use object_store::aws::AwsAuthorizer;
 use serde_json::{Value, json};
 
-use super::service::{Response, Service, is_temporary};
-use super::{RootKeyError, Variables, blocking, decode_key, refused};
-use crate::credentials::Credentials;
+use super::service::{Response, Service};
+use super::{RootKeyError, Variables, decode_key, refused};
+use crate::credentials::{CredentialSettings, Credentials, CredentialsError, RoleError};
+use crate::origin::{self, is_temporary};
 
 pub(super) const KIND: &str = "aws-kms";
 /// The variables that replace the endpoint of the region, the stronger one first.
@@ -31,7 +32,7 @@ impl KmsKey {
     /// Rejects aliases: when one is moved, the keys that were wrapped before no longer open.
     pub(super) fn parse(
         arn: &str,
-        credentials_file: &str,
+        credentials: CredentialSettings<'_>,
         variable: Variables<'_>,
     ) -> Result<Self, RootKeyError> {
         let malformed = || refused("must be aws-kms:arn:aws:kms:REGION:ACCOUNT:key/ID");
@@ -44,10 +45,10 @@ impl KmsKey {
             return Err(malformed());
         }
         Ok(Self {
-            service: endpoint(partition, region, variable)?,
+            service: endpoint(region, variable)?,
             arn: arn.to_owned(),
             region: region.to_owned(),
-            credentials: Arc::new(Credentials::find(credentials_file, variable)),
+            credentials: Arc::new(Credentials::select(credentials, region, variable)?),
         })
     }
 
@@ -69,9 +70,7 @@ impl KmsKey {
     async fn call(&self, operation: &str, mut body: Value) -> Result<Value, RootKeyError> {
         body["KeyId"] = json!(self.arn);
         body["EncryptionContext"] = json!({ "application": "skep" });
-        let credentials = self.credentials.clone();
-        let read = move || credentials.read().map_err(|error| refused(error.to_string()));
-        let credential = blocking(read).await?.into_credential();
+        let credential = self.credentials.clone().current().await?;
         let mut request = Request::post(self.service.url(""))
             .header("content-type", "application/x-amz-json-1.1")
             .header("x-amz-target", format!("TrentService.{operation}"))
@@ -103,11 +102,7 @@ impl KmsKey {
     }
 }
 
-fn endpoint(
-    partition: &str,
-    region: &str,
-    variable: Variables<'_>,
-) -> Result<Service, RootKeyError> {
+fn endpoint(region: &str, variable: Variables<'_>) -> Result<Service, RootKeyError> {
     for name in ENDPOINTS {
         let Some(url) = variable(name).filter(|url| !url.is_empty()) else { continue };
         let (service, path) = Service::parse("KMS", &url).map_err(|error| error.about(name))?;
@@ -116,12 +111,20 @@ fn endpoint(
         }
         return Ok(service);
     }
-    let domain = if partition == "aws-cn" { "amazonaws.com.cn" } else { "amazonaws.com" };
-    Service::parse("KMS", &format!("https://kms.{region}.{domain}")).map(|(service, _)| service)
+    Service::parse("KMS", &origin::of_aws("kms", region)).map(|(service, _)| service)
 }
 
 fn is_word(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+impl From<CredentialsError> for RootKeyError {
+    fn from(error: CredentialsError) -> Self {
+        if let CredentialsError::Role(RoleError::Unavailable(why)) = error {
+            return Self::Unavailable(why);
+        }
+        refused(error.to_string())
+    }
 }
 
 impl fmt::Debug for KmsKey {

@@ -9,7 +9,7 @@ const KEY: [u8; 32] = [7; 32];
 const ARN: &str = "aws-kms:arn:aws:kms:eu-west-1:123456789012:key/1234";
 
 fn parse(root_key: &str, previous_root_key: &str) -> Result<RootKeys, RootKeyError> {
-    let settings = RootKeySettings { root_key, previous_root_key, credentials_file: "" };
+    let settings = RootKeySettings { root_key, previous_root_key, ..Default::default() };
     RootKeys::parse(settings, &|_| None)
 }
 

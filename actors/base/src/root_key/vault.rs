@@ -9,8 +9,9 @@ use http::{Method, Request, StatusCode};
 use serde_json::{Value, json};
 
 use super::reference::read_file;
-use super::service::{Response, Service, is_temporary};
+use super::service::{Response, Service};
 use super::{RootKeyError, Variables, decode_key, refused};
+use crate::origin::is_temporary;
 
 pub(super) const KIND: &str = "vault";
 const TOKEN: &str = "VAULT_TOKEN";
