@@ -1,80 +1,51 @@
-# A cluster of three nodes in containers, for trying skep. The nodes join by themselves:
+# The three nodes of trial.yaml, on the same volumes, with a root key, TLS and backups:
 #
+#   export SECRETS_DIR=/etc/skep
 #   docker compose -f deploy/compose/compose.yaml up --build --detach
 #   docker compose -f deploy/compose/compose.yaml run --rm --no-deps --entrypoint cat form /admin/key
 #
-# The second command prints the operator key. The nodes answer on 127.0.0.1:7700, 7701 and 7702; their
-# ids (n1, n2, n3) follow the order in which they joined.
-# Peers authenticate each other by certificates; the network `peers` also keeps other hosts from the peer port.
+# `node/docs/operate/running.md` lists the files in SECRETS_DIR.
 
 name: skep
 
-x-node: &node
-  image: skep
-  restart: unless-stopped
-  read_only: true
-  cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
-  ulimits:
-    nofile: 65536
-  # Longer than http.shutdown_timeout_s, so that requests in flight can complete.
-  stop_grace_period: 20s
-  networks: [peers]
-
-x-joining: &joining
-  <<: *node
-  depends_on:
-    form:
-      condition: service_completed_successfully
+x-secure: &secure
+  environment:
+    SKEP_ENCRYPTION_ROOT_KEY: ${ROOT_KEY:-file:/secrets/root.key}
+    SKEP_HTTP_TLS_CERTIFICATE: /secrets/tls/tls.crt
+    SKEP_HTTP_TLS_KEY: /secrets/tls/tls.key
+    SKEP_BACKUP_LOCATION: ${BACKUP_LOCATION:-/backups}
+    # Every five minutes, for a week.
+    SKEP_BACKUP_INTERVAL_S: "300"
+    SKEP_BACKUP_RETAINED_BACKUPS: "2016"
+  # Further settings, such as those of a bucket.
+  env_file:
+    - {path: "${SECRETS_DIR}/node.env", required: false}
+  volumes:
+    # A directory, because a mounted file keeps its old content when a renewal replaces it.
+    - "${SECRETS_DIR:?name the directory with root.key and tls/, or use trial.yaml}:/secrets:ro"
+    - "${BACKUP_DIR:-backups}:/backups"
 
 services:
   node-a:
-    <<: *node
-    build:
-      context: ../..
-      dockerfile: deploy/docker/Dockerfile
-    command: >-
-      serve --data /data
-      --http 0.0.0.0:7700 --advertise-http node-a:7700
-      --peer 0.0.0.0:7800 --advertise-peer node-a:7800
-    ports: ["127.0.0.1:7700:7700"]
-    volumes: ["node-a:/data"]
+    <<: *secure
+    extends: {file: trial.yaml, service: node-a}
 
   node-b:
-    <<: *joining
-    command: >-
-      serve --data /data
-      --http 0.0.0.0:7700 --advertise-http node-b:7700
-      --peer 0.0.0.0:7800 --advertise-peer node-b:7800
-      --join node-a:7800 --token-file /tokens/node-b
-    ports: ["127.0.0.1:7701:7700"]
-    volumes: ["node-b:/data", "tokens:/tokens:ro"]
+    <<: *secure
+    extends: {file: trial.yaml, service: node-b}
 
   node-c:
-    <<: *joining
-    command: >-
-      serve --data /data
-      --http 0.0.0.0:7700 --advertise-http node-c:7700
-      --peer 0.0.0.0:7800 --advertise-peer node-c:7800
-      --join node-a:7800 --token-file /tokens/node-c
-    ports: ["127.0.0.1:7702:7700"]
-    volumes: ["node-c:/data", "tokens:/tokens:ro"]
+    <<: *secure
+    extends: {file: trial.yaml, service: node-c}
 
-  # Creates the operator key, and a join token for each further node, once. It shares the network of node-a, because
-  # the first operator key can be created on loopback only.
   form:
-    image: skep
-    network_mode: "service:node-a"
-    depends_on:
-      node-a:
-        condition: service_healthy
-    entrypoint: ["sh", "/form.sh", "node-b", "node-c"]
-    healthcheck:
-      disable: true
+    extends: {file: trial.yaml, service: form}
+    environment:
+      SKEP_NODE: https://127.0.0.1:7700
+      SKEP_CA: /tls/ca.crt
+      CURL_CA_BUNDLE: /tls/ca.crt
     volumes:
-      - ./form.sh:/form.sh:ro
-      - admin:/admin
-      - tokens:/tokens
+      - "${SECRETS_DIR}/tls:/tls:ro"
 
 networks:
   peers:
@@ -85,3 +56,4 @@ volumes:
   node-c:
   admin:
   tokens:
+  backups:

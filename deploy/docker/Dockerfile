@@ -10,7 +10,7 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates curl tesseract-ocr \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin skep \
-    && install -d -o skep -g skep -m 0700 /data /admin /tokens
+    && install -d -o skep -g skep -m 0700 /data /admin /tokens /backups
 COPY --from=build /src/target/dist/skep /usr/local/bin/skep
 USER skep
 VOLUME /data

@@ -1,5 +1,4 @@
-# For clients: any node that is ready. Clients outside need TLS: at an ingress, or on the nodes themselves, as
-# `node/docs/operate/tls.md` describes.
+# For clients: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# Three nodes. `node/docs/operate/kubernetes.md` describes how they form a cluster.
+# Three nodes. `node/docs/operate/kubernetes.md` describes the Secrets that they need, and how they form a cluster.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,9 +19,11 @@ spec:
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7700"
+        prometheus.io/scheme: https
     spec:
       # Variables of services, such as SKEP_PORT, could be taken for settings.
       enableServiceLinks: false
+      serviceAccountName: skep
       automountServiceAccountToken: false
       # preStop, http.shutdown_timeout_s and the transfer of leaders take 15 s.
       terminationGracePeriodSeconds: 30
@@ -46,6 +48,54 @@ spec:
             matchLabels: {app.kubernetes.io/name: skep}
 
       initContainers:
+        # Holds the pod while the ConfigMap names it, for a restore or a recovery with the settings of the node.
+        - name: maintenance
+          image: skep
+          imagePullPolicy: IfNotPresent
+          command: [sh, -c]
+          args:
+            - |
+              trap 'exit 1' TERM
+              [ -e "/maintenance/$POD_NAME" ] || exit 0
+              echo "waiting while the ConfigMap skep-maintenance names this pod"
+              while [ -e "/maintenance/$POD_NAME" ]; do sleep 1; done
+          env: &settings
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            # Otherwise a node counts all cores of its machine.
+            - name: SKEP_INFERENCE_SLOTS
+              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+            - name: SKEP_NODE_WEIGHT
+              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+            - {name: SKEP_ENCRYPTION_ROOT_KEY, value: "file:/root-key/key"}
+            - {name: SKEP_HTTP_TLS_CERTIFICATE, value: /tls/tls.crt}
+            - {name: SKEP_HTTP_TLS_KEY, value: /tls/tls.key}
+            # Every five minutes, for a week.
+            - {name: SKEP_BACKUP_INTERVAL_S, value: "300"}
+            - {name: SKEP_BACKUP_RETAINED_BACKUPS, value: "2016"}
+          # SKEP_BACKUP_LOCATION, and the keys or the role for it.
+          envFrom: &sources
+            - secretRef: {name: skep-backup}
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          # A limit of CPU time would delay heartbeats, so there is none.
+          resources: &resources
+            requests: {cpu: "2", memory: 4Gi}
+            limits: {memory: 4Gi}
+          volumeMounts: &mounts
+            - {name: data, mountPath: /data}
+            - {name: join, mountPath: /join, readOnly: true}
+            - {name: maintenance, mountPath: /maintenance, readOnly: true}
+            - {name: root-key, mountPath: /root-key, readOnly: true}
+            # The whole Secret: Kubernetes never updates a file that is mounted with subPath.
+            - {name: tls, mountPath: /tls, readOnly: true}
+
         # Decides how a node with an empty volume starts: the first one creates the cluster, all others wait for the
         # operator key and make themselves a join token with it. Only this container can read the key.
         - name: join
@@ -55,6 +105,7 @@ spec:
           args:
             - |
               set -eu
+              [ ! -s /tls/ca.crt ] || export SKEP_CA=/tls/ca.crt
               [ ! -e /data/skep/node.json ] || exit 0
               rm -f /join/first /join/token
               # With a key, or while another node answers, there is a cluster: this volume was lost.
@@ -68,17 +119,14 @@ spec:
                   echo "waiting for the Secret skep-operator"
                   sleep 5
               done
-              until skep --quiet --node http://skep:7700 --key-file /operator/key \
+              until skep --quiet --node https://skep:7700 --key-file /operator/key \
                   cluster token --out /join/token; do
                   sleep 5
               done
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          securityContext: &restricted
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: *restricted
           resources:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {memory: 256Mi}
@@ -86,6 +134,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: join, mountPath: /join}
             - {name: operator, mountPath: /operator, readOnly: true}
+            - {name: tls, mountPath: /tls, readOnly: true}
 
       containers:
         - name: skep
@@ -109,18 +158,8 @@ spec:
               exec skep serve --data /data/skep --http 0.0.0.0:7700 --peer 0.0.0.0:7800 \
                   --advertise-http "$POD_NAME.skep-peers.$POD_NAMESPACE.svc:7700" \
                   --advertise-peer "$POD_NAME.skep-peers.$POD_NAMESPACE.svc:7800" "$@"
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_NAMESPACE
-              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            - name: ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            # Otherwise a node counts all cores of its machine.
-            - name: SKEP_INFERENCE_SLOTS
-              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
-            - name: SKEP_NODE_WEIGHT
-              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+          env: *settings
+          envFrom: *sources
           ports:
             - {name: http, containerPort: 7700}
             - {name: peer, containerPort: 7800}
@@ -145,19 +184,20 @@ spec:
             # Until the service has stopped sending requests here.
             preStop: {exec: {command: [sleep, "5"]}}
           securityContext: *restricted
-          # A limit of CPU time would delay heartbeats, so there is none.
-          resources:
-            requests: {cpu: "2", memory: 4Gi}
-            limits: {memory: 4Gi}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: join, mountPath: /join, readOnly: true}
+          resources: *resources
+          volumeMounts: *mounts
 
       volumes:
         - name: join
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
         - name: operator
           secret: {secretName: skep-operator, optional: true, defaultMode: 0440}
+        - name: maintenance
+          configMap: {name: skep-maintenance, optional: true}
+        - name: root-key
+          secret: {secretName: skep-root-key, defaultMode: 0440}
+        - name: tls
+          secret: {secretName: skep-tls, defaultMode: 0440}
 
   volumeClaimTemplates:
     - metadata:

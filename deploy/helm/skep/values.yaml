@@ -5,6 +5,40 @@ image: skep
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# `helm install` needs a root key, TLS and a backup location, unless this is true. An upgrade only warns.
+allowInsecure: false
+
+# The chart never makes a root key: a key that changes or goes with the release would take data and backups with it.
+rootKey:
+  # A Secret whose entry `key` has 32 bytes in base64. All its entries are files in /root-key.
+  secretName: ""
+  # In place of that entry: aws-kms:ARN, vault:URL/MOUNT/KEY, or file:/root-key/ENTRY.
+  uri: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and the authority in ca.crt. The nodes follow its changes without a restart.
+  secretName: ""
+  # An issuer of cert-manager that makes and renews the Secret, such as {kind: ClusterIssuer, name: internal}.
+  issuerRef: {}
+  # Names for that certificate besides those of the services.
+  dnsNames: []
+
+backup:
+  # s3://BUCKET/PREFIX
+  location: ""
+  # In place of a bucket: an existing claim with ReadWriteMany. It is mounted at /backups.
+  claimName: ""
+  # Every five minutes, for a week.
+  intervalSeconds: 300
+  retained: 2016
+
+# Roles of AWS, such as {source: web-identity, arn: ARN}. The other sources are container and instance.
+roles:
+  s3: {}
+  kms: {}
+# An existing account for the pods. Empty: with a role, the chart makes one with the name of the release.
+serviceAccountName: ""
+
 # Number of shards, 16 to 256. It is used only when the cluster is created.
 shards: 16
 
@@ -30,7 +64,7 @@ storage:
   # Empty: the default class.
   className: ""
 
-# Further variables of the nodes, such as {name: SKEP_BACKUP_LOCATION, value: "s3://bucket/skep"}, and their sources.
+# Further variables of the nodes, such as {name: SKEP_S3_REGION, value: eu-west-1}, and their sources.
 env: []
 envFrom: []
 

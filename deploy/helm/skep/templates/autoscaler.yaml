@@ -52,7 +52,7 @@ spec:
     - type: metrics-api
       metricType: AverageValue
       metadata:
-        url: http://{{ $.Release.Name }}.{{ $.Release.Namespace }}.svc:7700/autoscale
+        url: {{ include "skep.scheme" $ }}://{{ $.Release.Name }}.{{ $.Release.Namespace }}.svc:7700/autoscale
         valueLocation: {{ . }}
         targetValue: "1"
     {{- end }}

@@ -1,3 +1,8 @@
+{{- include "skep.checkInstallation" . }}
+{{- $tls := include "skep.tlsSecret" . }}
+{{- $url := printf "%s://%s:7700" (include "skep.scheme" .) .Release.Name }}
+{{- $roles := include "skep.roleSources" . }}
+{{- $hasToken := contains "web-identity" $roles }}
 # The nodes. `node/docs/operate/kubernetes.md` describes how they form a cluster.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -21,9 +26,15 @@ spec:
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7700"
+        {{- if $tls }}
+        prometheus.io/scheme: https
+        {{- end }}
     spec:
       # Variables of services, such as SKEP_PORT, could be taken for settings.
       enableServiceLinks: false
+      {{- if or .Values.serviceAccountName $roles }}
+      serviceAccountName: {{ .Values.serviceAccountName | default .Release.Name | quote }}
+      {{- end }}
       automountServiceAccountToken: false
       # preStop, http.shutdown_timeout_s and the transfer of leaders take 15 s.
       terminationGracePeriodSeconds: 30
@@ -57,6 +68,61 @@ spec:
             matchLabels: {{ include "skep.labels" . }}
 
       initContainers:
+        # Holds the pod while the ConfigMap names it, for a restore or a recovery with the settings of the node.
+        - name: maintenance
+          image: {{ .Values.image | quote }}
+          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          command: [sh, -c]
+          args:
+            - |
+              trap 'exit 1' TERM
+              [ -e "/maintenance/$POD_NAME" ] || exit 0
+              echo "waiting while the ConfigMap {{ .Release.Name }}-maintenance names this pod"
+              while [ -e "/maintenance/$POD_NAME" ]; do sleep 1; done
+          env: &settings
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            - name: SKEP_CLUSTER_SHARDS
+              value: {{ .Values.shards | quote }}
+            # Otherwise a node counts all cores of its machine.
+            - name: SKEP_INFERENCE_SLOTS
+              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+            - name: SKEP_NODE_WEIGHT
+              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+            {{- include "skep.env" . | trim | nindent 12 }}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom: &sources {{ toJson . }}
+          {{- end }}
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: &resources {{ toJson .Values.resources }}
+          volumeMounts: &mounts
+            - {name: data, mountPath: /data}
+            - {name: join, mountPath: /join, readOnly: true}
+            - {name: maintenance, mountPath: /maintenance, readOnly: true}
+            {{- if (.Values.rootKey).secretName }}
+            - {name: root-key, mountPath: /root-key, readOnly: true}
+            {{- end }}
+            {{- if $tls }}
+            # The whole Secret: Kubernetes never updates a file that is mounted with subPath.
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- if (.Values.backup).claimName }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
+            {{- if $hasToken }}
+            - {name: aws, mountPath: /aws, readOnly: true}
+            {{- end }}
+
         # Decides how a node with an empty volume starts: the first one creates the cluster, all others wait for the
         # operator key and make themselves a join token with it. Only this container can read the key.
         - name: join
@@ -66,13 +132,14 @@ spec:
           args:
             - |
               set -eu
+              [ ! -s /tls/ca.crt ] || export SKEP_CA=/tls/ca.crt
               if [ -e /data/skep/node.json ]; then
                   # The volume of a removed node is used again when the cluster grows. The node is removed only if its
                   # own cluster answers and does not list it; in any other case it starts with its data.
                   own() { sed -n "s/.*\"$1\": *\"\([^\"]*\)\".*/\1/p" /data/skep/node.json; }
                   node="$(own node)"
                   [ -n "$node" ] || exit 0
-                  status="$(timeout 10 skep --output json --node http://{{ .Release.Name }}:7700 --key-file /operator/key \
+                  status="$(timeout 10 skep --output json --node {{ $url }} --key-file /operator/key \
                       cluster status)" || exit 0
                   echo "$status" | grep -q "\"cluster_id\": *\"$(own cluster)\"" || exit 0
                   case "$status" in *"\"$node\""*) exit 0 ;; esac
@@ -91,17 +158,14 @@ spec:
                   echo "waiting for the Secret {{ .Release.Name }}-operator"
                   sleep 5
               done
-              until skep --quiet --node http://{{ .Release.Name }}:7700 --key-file /operator/key \
+              until skep --quiet --node {{ $url }} --key-file /operator/key \
                   cluster token --out /join/token; do
                   sleep 5
               done
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          securityContext: &restricted
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: *restricted
           resources:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {memory: 256Mi}
@@ -109,6 +173,9 @@ spec:
             - {name: data, mountPath: /data}
             - {name: join, mountPath: /join}
             - {name: operator, mountPath: /operator, readOnly: true}
+            {{- if $tls }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
 
       containers:
         - name: skep
@@ -132,25 +199,9 @@ spec:
               exec skep serve --data /data/skep --http 0.0.0.0:7700 --peer 0.0.0.0:7800 \
                   --advertise-http "$POD_NAME.{{ .Release.Name }}-peers.$POD_NAMESPACE.svc:7700" \
                   --advertise-peer "$POD_NAME.{{ .Release.Name }}-peers.$POD_NAMESPACE.svc:7800" "$@"
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_NAMESPACE
-              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            - name: ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            - name: SKEP_CLUSTER_SHARDS
-              value: {{ .Values.shards | quote }}
-            # Otherwise a node counts all cores of its machine.
-            - name: SKEP_INFERENCE_SLOTS
-              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
-            - name: SKEP_NODE_WEIGHT
-              valueFrom: {resourceFieldRef: {resource: requests.cpu}}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with .Values.envFrom }}
-          envFrom: {{ toJson . }}
+          env: *settings
+          {{- if .Values.envFrom }}
+          envFrom: *sources
           {{- end }}
           ports:
             - {name: http, containerPort: 7700}
@@ -176,16 +227,34 @@ spec:
             # Until the service has stopped sending requests here.
             preStop: {exec: {command: [sleep, "5"]}}
           securityContext: *restricted
-          resources: {{ toJson .Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: join, mountPath: /join, readOnly: true}
+          resources: *resources
+          volumeMounts: *mounts
 
       volumes:
         - name: join
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
         - name: operator
           secret: {secretName: {{ .Release.Name }}-operator, optional: true, defaultMode: 0440}
+        - name: maintenance
+          configMap: {name: {{ .Release.Name }}-maintenance, optional: true}
+        {{- if (.Values.rootKey).secretName }}
+        - name: root-key
+          secret: {secretName: {{ quote .Values.rootKey.secretName }}, defaultMode: 0440}
+        {{- end }}
+        {{- if $tls }}
+        - name: tls
+          secret: {secretName: {{ quote $tls }}, defaultMode: 0440}
+        {{- end }}
+        {{- if (.Values.backup).claimName }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote .Values.backup.claimName }}}
+        {{- end }}
+        {{- if $hasToken }}
+        - name: aws
+          projected:
+            sources:
+              - serviceAccountToken: {audience: sts.amazonaws.com, expirationSeconds: 3600, path: token}
+        {{- end }}
 
   volumeClaimTemplates:
     - metadata:
