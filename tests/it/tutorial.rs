@@ -17,6 +17,8 @@ use tests::{Probe, READY_WITHIN, free_ports, until};
 
 use crate::stage::{NODES, skipped};
 
+mod production;
+
 const WILDCARD: char = '…';
 /// The port of the first node, as the pages name it.
 const SHOWN_PORT: u16 = 7700;
@@ -107,19 +109,7 @@ impl Reader {
         }
         let steps = steps(&page)?;
         let _dev = self.start_dev().await?;
-        let transcript = self.run(&steps).await?;
-        let mut rest = transcript.as_str();
-        for Step { commands, shown } in &steps {
-            let Some((printed, later)) = rest.split_once(BLOCK_END) else {
-                bail!("these commands failed:\n{commands}\nThey printed:\n{rest}");
-            };
-            ensure!(
-                is_shown(shown, printed),
-                "these commands:\n{commands}\nprinted:\n{printed}\nbut the page shows:\n{shown}"
-            );
-            rest = later;
-        }
-        Ok(())
+        compare(&steps, &self.run(&steps, COMMANDS_WITHIN).await?)
     }
 
     /// Starts `skep dev` and waits until it has written its file, which it does when all nodes are ready.
@@ -144,7 +134,7 @@ impl Reader {
     }
 
     /// Runs all steps in one shell, which ends at the first command that fails, and returns what it printed.
-    async fn run(&self, steps: &[Step]) -> Result<String> {
+    async fn run(&self, steps: &[Step], within: Duration) -> Result<String> {
         let mut script = "exec 2>&1\n".to_owned();
         for step in steps {
             script.push_str(&step.commands);
@@ -156,7 +146,7 @@ impl Reader {
         // The reader has a terminal, where tables are the default.
         bash.env("SKEP_OUTPUT", "table");
         bash.arg("-ec").arg(script).kill_on_drop(true);
-        let ended = tokio::time::timeout(COMMANDS_WITHIN, bash.output()).await;
+        let ended = tokio::time::timeout(within, bash.output()).await;
         let output = ended.context("the commands take too long")??;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -221,6 +211,22 @@ fn steps(page: &str) -> Result<Vec<Step>> {
     }
     ensure!(steps.iter().any(|step| !step.shown.is_empty()), "the page shows no output");
     Ok(steps)
+}
+
+/// Checks that each step has run and printed what the page shows.
+fn compare(steps: &[Step], transcript: &str) -> Result<()> {
+    let mut rest = transcript;
+    for Step { commands, shown } in steps {
+        let Some((printed, later)) = rest.split_once(BLOCK_END) else {
+            bail!("these commands failed:\n{commands}\nThey printed:\n{rest}");
+        };
+        ensure!(
+            is_shown(shown, printed),
+            "these commands:\n{commands}\nprinted:\n{printed}\nbut the page shows:\n{shown}"
+        );
+        rest = later;
+    }
+    Ok(())
 }
 
 pub(crate) fn is_shown(shown: &str, printed: &str) -> bool {
