@@ -14,9 +14,9 @@ x-secure: &secure
     SKEP_HTTP_TLS_CERTIFICATE: /secrets/tls/tls.crt
     SKEP_HTTP_TLS_KEY: /secrets/tls/tls.key
     SKEP_BACKUP_LOCATION: ${BACKUP_LOCATION:-/backups}
-    # Every five minutes, for a week.
+    # Every five minutes, for three days.
     SKEP_BACKUP_INTERVAL_S: "300"
-    SKEP_BACKUP_RETAINED_BACKUPS: "2016"
+    SKEP_BACKUP_RETAINED_BACKUPS: "864"
   # Further settings, such as those of a bucket.
   env_file:
     - {path: "${SECRETS_DIR}/node.env", required: false}

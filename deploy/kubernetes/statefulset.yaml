@@ -74,9 +74,9 @@ spec:
             - {name: SKEP_ENCRYPTION_ROOT_KEY, value: "file:/root-key/key"}
             - {name: SKEP_HTTP_TLS_CERTIFICATE, value: /tls/tls.crt}
             - {name: SKEP_HTTP_TLS_KEY, value: /tls/tls.key}
-            # Every five minutes, for a week.
+            # Every five minutes, for three days.
             - {name: SKEP_BACKUP_INTERVAL_S, value: "300"}
-            - {name: SKEP_BACKUP_RETAINED_BACKUPS, value: "2016"}
+            - {name: SKEP_BACKUP_RETAINED_BACKUPS, value: "864"}
           # SKEP_BACKUP_LOCATION, and the keys or the role for it.
           envFrom: &sources
             - secretRef: {name: skep-backup}

@@ -167,6 +167,10 @@ impl Drop for RaftThreads {
 pub async fn start(plan: StartOptions) -> Result<Node, BootError> {
     let StartOptions { config, data, join, cluster, candidates, dial } = plan;
     make_dir(&data)?;
+    if data.join(identity::RESTORING).exists() {
+        let why = "has an unfinished restore: run `skep cluster restore` again";
+        return Err(BootError::Refused(format!("{} {why}", data.display())));
+    }
     let space = Space::open(&data, u64::from(config.storage.reserve_mib) << 20);
     let space = space.map_err(|cause| BootError::Io { what: "free space".to_owned(), cause })?;
     telemetry::keep_small_on(space.clone());

@@ -13,6 +13,9 @@ mod keys;
 
 pub(crate) use keys::{credentials, node_key, save_authority, save_credentials, signing_secret};
 
+/// The folder of a data directory that marks an unfinished restore.
+pub(crate) const RESTORING: &str = "skep.unfinished-restore";
+
 /// Maximum number of earlier start ids in the file. Above it one is dropped, but neither the oldest, which the cluster has
 /// confirmed, nor the one in the saved cluster map.
 const START_IDS_MAX: usize = 64;

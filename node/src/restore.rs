@@ -1,31 +1,34 @@
 //! Restores a backup into the data directory of the first node of a new cluster.
 //!
-//! Invariant: only temporary files are written before the whole backup was found intact. `node.json` is written last,
-//! so that only a complete directory counts as a node's.
+//! Invariant: no node starts from the directory before the whole backup was found intact, and the journal was applied.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use actors::audit::Signer;
 use api::backups::BackupLoss;
-use backup::{BackupLocation, BackupReadError, BackupReader, Gaps, Manifest, ModelFiles};
+use backup::{BackupLocation, BackupReadError, Group, Manifest, ModelFiles};
 use base::node_keys::{NodeKeys, NodeKeysError};
 use base::root_key::RootKeys;
-use encryption::Keyring;
-use protocol::jobs::Blob;
+use blobs::OfflineBlobs;
 use protocol::nodes::{ClusterMap, Registration, StartId};
-use protocol::{BackupId, ClusterId, GroupId, TenantId};
+use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId, Time};
 use raft::backup::{GroupRestoreError, RestorePlan, RestoreTarget};
 use raft::network::trust::{CertificateAuthority, KeyError};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::identity::{self, IdentityError, NodeFile};
 
+mod directory;
+mod shards;
 mod sources;
 
-use sources::Sources;
+use directory::Directory;
+use shards::Shards;
+pub(crate) use sources::Sources;
 
 /// The backup to restore.
 #[derive(Debug)]
@@ -38,9 +41,18 @@ pub(crate) struct Selection {
     pub root: RootKeys,
     /// The location of each region's part; `None` leaves the region out.
     pub regions: BTreeMap<String, Option<BackupLocation>>,
+    pub purpose: Purpose,
 }
 
-/// Why a restore failed; it leaves nothing behind.
+/// The use of the restored directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Cluster,
+    /// It gets only this tenant, for a node that exports it.
+    Export(TenantId),
+}
+
+/// Why a restore failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
     #[error("{} is not empty", .0.display())]
@@ -59,24 +71,37 @@ pub(crate) enum RestoreError {
     NodeKeys(#[from] NodeKeysError),
     #[error("{}: {cause}", path.display())]
     Io { path: PathBuf, cause: io::Error },
-    /// The written data differs from the backup.
-    #[error("group {0} was written with another digest than the backup has")]
-    Different(u32),
+    #[error("another restore writes to {}", .0.display())]
+    Locked(PathBuf),
+    #[error("{backup} has no tenant {tenant}")]
+    NoTenant { backup: BackupId, tenant: TenantId },
+    #[error("{0} was deleted, so no backup gives its data")]
+    Deleted(TenantId),
+    #[error("an entry of {tenant} in the journal: {cause}")]
+    Journal { tenant: TenantId, cause: serde_json::Error },
 }
 
 impl RestoreError {
+    fn at(path: &Path) -> impl Fn(io::Error) -> Self {
+        |cause| Self::Io { path: path.to_owned(), cause }
+    }
+
     /// Whether the request was refused, as opposed to a failure of the machine.
     #[must_use]
     pub(crate) fn is_refusal(&self) -> bool {
         match self {
-            Self::NotEmpty(_) | Self::NoMap => true,
+            Self::NotEmpty(_)
+            | Self::NoMap
+            | Self::Locked(_)
+            | Self::NoTenant { .. }
+            | Self::Deleted(_)
+            | Self::Journal { .. } => true,
             Self::Source(error) => error.is_refusal(),
             Self::Group(_)
             | Self::Identity(_)
             | Self::Key(_)
             | Self::NodeKeys(_)
-            | Self::Io { .. }
-            | Self::Different(_) => false,
+            | Self::Io { .. } => false,
         }
     }
 }
@@ -94,18 +119,48 @@ pub(crate) struct Restored {
     pub bytes: u64,
     /// The owners of the content that the backup lacks.
     pub lost: Vec<BackupLoss>,
+    /// When the backup began.
+    pub started_at: String,
+    /// Whether the work of an interrupted restore was used.
+    pub resumed: bool,
+    /// The changes after the backup that were made again.
+    pub repeated: Vec<Repeated>,
+    /// The latest shard time in the restored shards.
+    #[serde(skip)]
+    pub time: Time,
 }
 
-/// A group as it was read back from the new directory.
-#[derive(Debug, Serialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Repeated {
+    pub tenant_id: String,
+    pub change: String,
+}
+
+/// A group in the new directory.
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RestoredGroup {
     /// 0 is the meta group.
     pub shard: u32,
     pub index: u64,
     pub rows: u64,
-    /// Digest of the restored state. It equals the digest in the backup, except for the meta group, whose cluster map
-    /// names the new cluster, and for a shard of which a tenant was erased.
+    /// Digest of the state that was read. It equals the digest in the backup, except for the meta group, whose cluster
+    /// map names the new cluster, and for a shard of which a tenant was deleted.
     pub digest: String,
+}
+
+impl Restored {
+    /// How the result differs from the backup, in lines for the operator.
+    pub(crate) fn remarks(&self) -> impl Iterator<Item = String> {
+        let repeated =
+            self.repeated.iter().map(|it| format!("repeated for {}: {}", it.tenant_id, it.change));
+        repeated.chain(self.lost.iter().map(|loss| format!("lost: {loss}")))
+    }
+}
+
+impl RestoredGroup {
+    fn of(&Group { group, index, rows, .. }: &Group, digest: Digest) -> Self {
+        Self { shard: group, index, rows, digest: digest.to_string() }
+    }
 }
 
 /// A backup that was read and found intact.
@@ -120,15 +175,17 @@ pub(crate) struct VerifiedBackup {
     pub lost: Vec<BackupLoss>,
 }
 
-/// Reads and checks a backup like the first step of a restore, blobs of earlier backups included.
-pub(crate) async fn check(wanted: &Selection) -> Result<VerifiedBackup, RestoreError> {
-    let sources = Sources::find(wanted).await?;
+/// Reads and checks all that a restore reads.
+pub(crate) async fn check(
+    wanted: &Selection,
+    sources: &Sources,
+) -> Result<VerifiedBackup, RestoreError> {
     // A container with a read-only root still has `/dev/shm`.
     let staging = tempfile::tempdir()
         .or_else(|cause| tempfile::tempdir_in("/dev/shm").or(Err(cause)))
         .map_err(|cause| RestoreError::Io { path: std::env::temp_dir(), cause })?;
     let gaps = sources.verify(staging.path(), wanted.models).await?;
-    let manifest = sources.main.manifest();
+    let manifest = sources.manifest();
     Ok(VerifiedBackup {
         backup: manifest.backup.to_string(),
         from: manifest.cluster.to_string(),
@@ -139,69 +196,124 @@ pub(crate) async fn check(wanted: &Selection) -> Result<VerifiedBackup, RestoreE
     })
 }
 
-/// Restores a backup into a directory that is empty or does not exist.
-pub(crate) async fn restore(wanted: &Selection, data: &Path) -> Result<Restored, RestoreError> {
-    must_be_empty(data)?;
-    let sources = Sources::find(wanted).await?;
-    let claim = TargetDirectory::take(data)?;
-    let staging = tempfile::tempdir_in(data);
-    let staging = staging.map_err(|cause| RestoreError::Io { path: data.to_owned(), cause })?;
-    let gaps = sources.verify(staging.path(), wanted.models).await?;
-    let keys = NodeKeys::create(data, &wanted.root).await?;
-    keys.begin_empty().await?;
-    let restored = Box::pin(make(&sources, gaps, keys.keyring(), data, staging.path())).await?;
-    claim.keep();
-    Ok(restored)
+/// Refuses a directory that [`restore`] would refuse, before the location is read.
+pub(crate) fn check_directory(data: &Path) -> Result<(), RestoreError> {
+    Directory::check(data)
+}
+
+/// Restores a backup into a directory that is missing or empty, or continues an interrupted restore. A refusal leaves
+/// nothing behind; any other error leaves the work that is done.
+pub(crate) async fn restore(
+    wanted: &Selection,
+    sources: &Sources,
+    data: &Path,
+) -> Result<Restored, RestoreError> {
+    let directory = Directory::take(data, &sources.fingerprint())?;
+    let restored = Box::pin(make(wanted, sources, &directory)).await;
+    match &restored {
+        Ok(_) => directory.finish().map_err(RestoreError::at(data))?,
+        Err(error) if error.is_refusal() => {
+            if let Err(error) = directory.discard() {
+                warn!(data = %data.display(), %error, "incomplete restore not removed");
+            }
+        }
+        Err(_) => {}
+    }
+    restored
 }
 
 async fn make(
+    wanted: &Selection,
     sources: &Sources,
-    gaps: Gaps,
-    keys: &Keyring,
-    data: &Path,
-    staging: &Path,
+    directory: &Directory,
 ) -> Result<Restored, RestoreError> {
-    let manifest = sources.main.manifest();
-    // This comes first: no node starts from a directory with a log and without `node.json`.
-    let target = RestoreTarget::create(data, keys.clone())?;
-    let (mut plan, file) = create_identity(&map_of(&sources.main, staging).await?, data)?;
-    plan.missing_parts = gaps.model_parts;
-    let mut groups = Vec::new();
-    for &shard in &sources.left_out {
-        target.restore_empty(GroupId(shard), &plan).await?;
-    }
-    for (source, group) in sources.groups() {
-        let state = source.state(group, staging).await?;
-        let read = state.summary().digest;
-        let digest = target.restore_group(state, &plan).await?;
-        if digest != read && !GroupId(group.group).is_meta() {
-            return Err(RestoreError::Different(group.group));
+    let &Selection { purpose, models, .. } = wanted;
+    let data = &directory.data;
+    let main = &sources.main.reader;
+    let is_meta = |group: &Group| GroupId(group.group).is_meta();
+    let meta = main.manifest().groups.iter().find(|it| is_meta(it)).ok_or(RestoreError::NoMap)?;
+    let mut state = main.state(meta, &directory.staging()).await?;
+    let map = state.map().cloned().ok_or(RestoreError::NoMap)?;
+    let (cluster, deleted, chosen) = match purpose {
+        Purpose::Cluster => {
+            let shards = sources.groups().filter(|(_, group)| !is_meta(group)).collect();
+            (ClusterId(uuid::Uuid::now_v7().as_u128()), sources.leave_out_deleted(&map), shards)
         }
-        fetch_blobs(source, group, &plan, keys, data).await?;
-        let shard = group.group;
-        let index = group.index;
-        let rows = group.rows;
-        groups.push(RestoredGroup { shard, index, rows, digest: digest.to_string() });
+        Purpose::Export(tenant) => {
+            state.machine_mut().deactivate();
+            (map.cluster, Vec::new(), vec![sources.only(&map, tenant)?])
+        }
+    };
+    let (target, blobs) = open_stores(data, &wanted.root).await?;
+    let (mut plan, file) = create_identity(&map, cluster, data)?;
+    for (shard, _) in
+        map.shards().filter(|(shard, _)| chosen.iter().all(|(_, it)| it.group != shard.0))
+    {
+        target.restore_empty(shard, &plan).await?;
     }
-    groups.sort_by_key(|group| group.shard);
-    // Waits until the log is on disk.
-    drop(target);
+    let (protocol, kinds) = (map.protocol_version, crate::features::all().into_journaled());
+    let shards =
+        Shards { directory, target: &target, blobs: &blobs, plan: &plan, purpose, protocol, kinds };
+    let mut shards = shards.restore(chosen).await?;
+    shards.sort_by_key(|it| it.group.shard);
+    // The meta group comes last, because its error about models promises that everything else is intact.
+    let gaps =
+        main.copy_blobs(meta, Arc::new(state.machine().clone()), Some(&blobs), models).await?;
+    plan.missing_parts = gaps.model_parts;
+    let digest = target.restore_group(state, &plan).await?.digest();
+    // Waits until both are on disk.
+    drop((target, blobs));
     file.write(data)?;
-    Ok(Restored {
-        backup: manifest.backup.to_string(),
-        from: manifest.cluster.to_string(),
-        cluster: plan.cluster.to_string(),
+    raft::failpoint::hit("restore-done");
+
+    let deletion = |it: TenantId| Repeated {
+        tenant_id: it.to_string(),
+        change: "deletion of the tenant".to_owned(),
+    };
+    let mut restored = Restored {
+        backup: main.manifest().backup.to_string(),
+        from: map.cluster.to_string(),
+        cluster: cluster.to_string(),
         node: plan.node.to_string(),
-        groups,
+        groups: vec![RestoredGroup::of(meta, digest)],
         blobs: sources.sum(Manifest::blobs),
         bytes: sources.sum(Manifest::bytes),
         lost: gaps.lost.into_iter().collect(),
-    })
+        started_at: main.manifest().started_at.clone(),
+        resumed: directory.is_resumed,
+        repeated: deleted.into_iter().map(deletion).collect(),
+        time: shards.iter().map(|it| it.time).max().unwrap_or_default(),
+    };
+    for shard in shards {
+        restored.groups.push(shard.group);
+        restored.repeated.extend(shard.repeated);
+        restored.lost.extend(shard.lost);
+    }
+    Ok(restored)
 }
 
-/// The identity of the new node and its cluster: new keys, and an id that no node of the old cluster had.
-fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFile), RestoreError> {
-    let cluster = ClusterId(uuid::Uuid::now_v7().as_u128());
+async fn open_stores(
+    data: &Path,
+    root: &RootKeys,
+) -> Result<(RestoreTarget, OfflineBlobs), RestoreError> {
+    let keys = match NodeKeys::open(data, root).await? {
+        Some(keys) => keys,
+        None => NodeKeys::create(data, root).await?,
+    };
+    if keys.keyring().newest().is_none() {
+        keys.begin_empty().await?;
+    }
+    let blobs = OfflineBlobs::open(&data.join("blobs"), keys.keyring().clone());
+    let blobs = blobs.map_err(io::Error::other).map_err(RestoreError::at(data))?;
+    Ok((RestoreTarget::create(data, keys.keyring().clone())?, blobs))
+}
+
+/// The identity of the new node: new keys, and an id that no node of the old cluster had.
+fn create_identity(
+    map: &ClusterMap,
+    cluster: ClusterId,
+    data: &Path,
+) -> Result<(RestorePlan, NodeFile), RestoreError> {
     let now = base::clock::wall();
     let start_id = StartId(rand::random());
     let cookie = rand::random();
@@ -223,89 +335,4 @@ fn create_identity(map: &ClusterMap, data: &Path) -> Result<(RestorePlan, NodeFi
     let meta = plan.replica(GroupId::META)?;
     let file = NodeFile::new(cluster, (plan.node, start_id), meta, cookie, true);
     Ok((plan, file))
-}
-
-async fn map_of(source: &BackupReader, staging: &Path) -> Result<ClusterMap, RestoreError> {
-    let groups = &source.manifest().groups;
-    let meta = groups.iter().find(|group| GroupId(group.group).is_meta());
-    let state = source.state(meta.ok_or(RestoreError::NoMap)?, staging).await?;
-    state.map().cloned().ok_or(RestoreError::NoMap)
-}
-
-async fn fetch_blobs(
-    source: &BackupReader,
-    group: &backup::Group,
-    plan: &RestorePlan,
-    keys: &Keyring,
-    data: &Path,
-) -> Result<(), RestoreError> {
-    let dir = data.join("blobs");
-    let failed = |cause| RestoreError::Io { path: dir.clone(), cause };
-    let store = blobs::OfflineBlobs::open(&dir, keys.clone())
-        .map_err(|error| failed(io::Error::other(error)))?;
-    for (tenant, digest, bytes) in source.blobs(group).await? {
-        if tenant == TenantId::CLUSTER && plan.missing_parts.contains(&digest) {
-            continue;
-        }
-        let content = source.blob(tenant, Blob::plain(digest, bytes)).await?;
-        store.put(tenant, digest, content).await.map_err(failed)?;
-    }
-    Ok(())
-}
-
-fn must_be_empty(data: &Path) -> Result<(), RestoreError> {
-    let path = data.to_owned();
-    match std::fs::read_dir(data).map(|mut entries| entries.next().is_none()) {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(RestoreError::NotEmpty(path)),
-        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(cause) => Err(RestoreError::Io { path, cause }),
-    }
-}
-
-/// Guard of the new data directory. Dropping it deletes the restored files, unless `keep` was called.
-struct TargetDirectory {
-    data: PathBuf,
-    made: bool,
-    kept: bool,
-}
-
-impl TargetDirectory {
-    fn take(data: &Path) -> Result<Self, RestoreError> {
-        use std::os::unix::fs::DirBuilderExt as _;
-        let made = !data.exists();
-        let taken = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
-        taken.map_err(|cause| RestoreError::Io { path: data.to_owned(), cause })?;
-        Ok(Self { data: data.to_owned(), made, kept: false })
-    }
-
-    fn keep(mut self) {
-        self.kept = true;
-    }
-
-    fn clear(&self) -> io::Result<()> {
-        if self.made {
-            return std::fs::remove_dir_all(&self.data);
-        }
-        for entry in std::fs::read_dir(&self.data)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                std::fs::remove_dir_all(entry.path())?;
-            } else {
-                std::fs::remove_file(entry.path())?;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Drop for TargetDirectory {
-    fn drop(&mut self) {
-        if self.kept {
-            return;
-        }
-        if let Err(error) = self.clear() {
-            warn!(data = %self.data.display(), %error, "incomplete restore not removed");
-        }
-    }
 }

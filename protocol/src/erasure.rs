@@ -6,6 +6,9 @@ use crate::records::timers::Timer;
 use crate::records::{Collection, RecordId, RecordKey};
 use crate::{ClusterId, Digest, NodeId, ReplicaId, TenantId, Time};
 
+/// The collection with the records of erasures.
+pub const COLLECTION: &str = "erasures";
+
 /// An order to every node of a cluster. A node carries it out with the state that the cluster has after the order's
 /// first arrival, so whatever must be gone has to be deleted before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -39,7 +39,8 @@ pub struct Page {
     /// The next page begins next to this number. Events that the query has left out count as read.
     pub position: u64,
     pub has_more: bool,
-    /// The number of events that are no longer kept.
+    /// The last number that is no longer kept. If the query begins among numbers that a restore has skipped, it is
+    /// the last of these.
     pub dropped: u64,
     /// The number of the newest event; 0 before the first.
     pub last: u64,

@@ -103,6 +103,8 @@ impl ProtocolRange {
     pub const SCOPES: u16 = 17;
     /// First version with blobs in log entries, and with payloads that the node of a request holds.
     pub const INLINE_BLOBS: u16 = 17;
+    /// First version in which backups have packs and a journal.
+    pub const PACKS: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

@@ -19,8 +19,9 @@ pub const INVOICE_PAID: &str = "invoice.paid";
 pub const PAYMENT_CONFIRMED: &str = "payment.confirmed";
 pub const PIPELINE_COMPLETED: &str = "pipeline.completed";
 pub const PIPELINE_FAILED: &str = "pipeline.failed";
+pub const CLUSTER_RESTORED: &str = "cluster.restored";
 /// The events that a webhook can choose. All but the last are also in the feed.
-pub const EVENTS: [&str; 18] = [
+pub const EVENTS: [&str; 19] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -38,6 +39,7 @@ pub const EVENTS: [&str; 18] = [
     EVENT_TYPES[3],
     PIPELINE_COMPLETED,
     PIPELINE_FAILED,
+    CLUSTER_RESTORED,
     AUDIT_RECORDED,
 ];
 /// The number of events in this list that are older than the feed.

@@ -1,7 +1,7 @@
-//! Backups of groups: writes the state of a group to a file, and creates a new cluster from such files.
+//! Backups of groups: turns the state of a group into rows and back, and creates a new cluster from such states.
 //!
-//! [`file`] defines the format; [`restore`] creates a data directory from restored states. Invariant: reading
-//! returns exactly the state that was written, or an error.
+//! [`file`] is the format of backups without packs; [`restore`] creates a data directory. Invariant: reading returns
+//! exactly the state that was written, or an error.
 
 use protocol::{BackupId, ClusterId, Digest, GroupId};
 use serde::{Deserialize, Serialize};
@@ -10,13 +10,15 @@ pub mod file;
 mod keys;
 mod parts;
 pub mod restore;
+mod rows;
 
 #[cfg(test)]
 mod tests;
 
-pub use file::{FileError, FileSummary, State, StateReader, StateWriter, WriteError};
+pub use file::{FileError, FileSummary, StateReader, StateWriter, WriteError};
 pub use keys::BackupKeys;
 pub use restore::{GroupRestoreError, RestorePlan, RestoreTarget};
+pub use rows::{Head, Row, State, StateBuilder, Survey, Surveyed};
 
 /// Identifies the file of one group in one backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -30,6 +30,8 @@ enum Action {
     Stop(AtomicBool),
     /// Each write fails because the disk is full.
     Full,
+    /// A feature is not used, as in a cluster with an earlier release.
+    Off,
     /// The clocks are ahead by the milliseconds in the file. They never go back, also if it cannot be read.
     Ahead { file: PathBuf, highest_ms: AtomicU64 },
 }
@@ -43,6 +45,7 @@ pub fn arm(list: &str) -> Vec<String> {
             "abort" => Action::Abort,
             "stop" => Action::Stop(AtomicBool::new(false)),
             "full" => Action::Full,
+            "off" => Action::Off,
             _ => return None,
         };
         Some((name.to_owned(), action))
@@ -68,7 +71,7 @@ pub fn hit(name: &str) {
             // A process may always signal itself.
             let _ = kill_process(getpid(), Signal::STOP);
         }
-        Some(Action::Stop(_) | Action::Full | Action::Ahead { .. }) | None => {}
+        Some(Action::Stop(_) | Action::Full | Action::Off | Action::Ahead { .. }) | None => {}
     }
 }
 
@@ -76,8 +79,14 @@ pub fn hit(name: &str) {
 pub fn write(name: &str) -> io::Result<()> {
     match action_at(name) {
         Some(Action::Full) => Err(rustix::io::Errno::NOSPC.into()),
-        Some(Action::Abort | Action::Stop(_) | Action::Ahead { .. }) | None => Ok(()),
+        Some(Action::Abort | Action::Stop(_) | Action::Off | Action::Ahead { .. }) | None => Ok(()),
     }
+}
+
+/// Whether a test has turned a feature off.
+#[must_use]
+pub fn is_off(name: &str) -> bool {
+    matches!(action_at(name), Some(Action::Off))
 }
 
 /// How far a test has moved the clocks ahead. The file is read each time, so that all nodes see a change at once.

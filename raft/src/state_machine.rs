@@ -39,6 +39,7 @@ pub mod owners;
 mod paged;
 pub mod records;
 mod resident;
+mod restored;
 pub(crate) mod schema;
 mod stored;
 mod stored_bytes;

@@ -1,5 +1,4 @@
-//! Backups are made during writes and restored into clusters of other sizes. A modified backup is rejected, and a
-//! backup whose node died is incomplete.
+//! Backups are made during writes and restored into clusters of other sizes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,16 +15,17 @@ use serde_json::{Value, json};
 use tests::raw::Request;
 use tests::{Cluster, Options, Probe, corpus, free_ports, until};
 
-use crate::stage::{call, operator, same, shared_nodes};
+use crate::stage::{call, eventually, operator, same, shared_nodes};
 
 mod damage;
 mod everything;
 mod gaps;
 mod hold;
+mod kills;
+pub(crate) mod packs;
 pub(crate) mod site;
 pub(crate) mod skep;
 
-use skep::restore;
 pub(crate) use skep::restored;
 
 pub(crate) const WITHIN: Duration = Duration::from_secs(60);
@@ -335,47 +335,15 @@ pub(crate) async fn all_is_known(
     Ok(())
 }
 
-#[tier::faults]
-async fn a_backup_whose_node_dies_is_none_and_the_next_one_works() -> Result<()> {
-    let to = tempfile::tempdir()?;
-    let mut cluster = Cluster::start(3, options(to.path())).await?;
-    let job = submit(&cluster, 40).await?;
-    job_ends(&cluster, &job).await?;
-    for point in ["backup-group", "backup-manifest"] {
-        let failpoint = vec![("SKEP_FAILPOINTS".to_owned(), format!("{point}=abort"))];
-        cluster.launcher().set_variables(0, failpoint);
-        cluster.kill(0).await?;
-        cluster.restart(0).await?;
-        cluster.wait_whole().await?;
-        leads_the_map(&mut cluster, 0).await?;
-        let begun = cluster.admin(2)?.begin_backup(&new_idempotency_key()).await?.body;
-        let launcher = cluster.launcher();
-        until("the death of the node", WITHIN, async || {
-            Ok(match launcher.exit_status(0) {
-                Some(_) => Probe::Done(()),
-                None => Probe::NotYet("it lives".to_owned()),
-            })
-        })
-        .await?;
-        is_cut_off(&cluster, &begun.id).await.with_context(|| point.to_owned())?;
-        let refused = restore(to.path(), Some(&begun.id), &to.path().join("data")).await?;
-        same("exit code", refused.code, Some(5))?;
-        cluster.launcher().set_variables(0, Vec::new());
-        cluster.restart(0).await?;
-        cluster.wait_whole().await?;
-        // Node 0 must lead the meta group: a node that loses this leadership during a backup deletes no old backups.
-        leads_the_map(&mut cluster, 0).await?;
-        let next = next_one(&cluster).await?;
-        // The next complete backup deletes the files of the incomplete one.
-        rubbish_goes(&cluster, &begun.id).await?;
-        ensure!(next.id > begun.id, "{} is not after {}", next.id, begun.id);
-    }
-    let home = tempfile::tempdir()?;
-    restored(to.path(), None, &home.path().join("data")).await.map(drop)
+/// Kills node 0 if it runs, and starts it with this failpoint.
+async fn restart_with(cluster: &mut Cluster, failpoint: &str) -> Result<()> {
+    let variables = vec![("SKEP_FAILPOINTS".to_owned(), failpoint.to_owned())];
+    cluster.launcher().set_variables(0, variables);
+    cluster.kill(0).await?;
+    cluster.restart(0).await
 }
 
-/// Repeats backups until one is complete. A backup fails if its node loses the leadership of the meta group, and that
-/// moves back to the preferred node after a restart.
+/// Repeats backups until one is complete.
 pub(crate) async fn next_one(cluster: &Cluster) -> Result<Backup> {
     let next = until("the next backup", WITHIN, async || {
         Ok(match back_up(cluster, 1).await {
@@ -398,21 +366,6 @@ async fn leads_the_map(cluster: &mut Cluster, node: usize) -> Result<()> {
         Ok(Probe::NotYet(format!("{leader:?} leads")))
     });
     Ok(leads.await?)
-}
-
-async fn is_cut_off(cluster: &Cluster, id: &str) -> Result<()> {
-    let admin = cluster.admins()?;
-    let seen = until("the end of what was begun", WITHIN, async || {
-        Ok(match admin.backup(id).await {
-            Ok(backup) if backup.state == "cut_off" => Probe::Done(()),
-            Ok(backup) if backup.state == "complete" => {
-                return Err(launch::LaunchError::Refused("it is complete".to_owned()));
-            }
-            Ok(backup) => Probe::NotYet(backup.state.clone()),
-            Err(error) => Probe::NotYet(error.to_string()),
-        })
-    });
-    Ok(seen.await?)
 }
 
 pub(crate) async fn rubbish_goes(cluster: &Cluster, id: &str) -> Result<()> {
@@ -465,13 +418,10 @@ async fn a_schedule_makes_backups_and_keeps_the_newest() -> Result<()> {
     }
     // The blobs of a deleted tenant are removed together with the last backup that needs them.
     let tenant = cluster.tenant()?.id.clone();
-    let content = folder(to.path(), "blobs")?.join(&tenant);
-    ensure!(content.exists(), "{} is not there", content.display());
+    let content = || packs::packs(to.path(), "-blobs-").map(|all| all.len());
+    ensure!(content()? > 0, "the location has no blobs");
     operator(&cluster, 0, "DELETE", &format!("/v1/tenants/{tenant}"), None).await?.ok(200)?;
-    let swept = until("the end of the tenant's blobs", WITHIN, async || {
-        Ok(if content.exists() { Probe::NotYet("there".to_owned()) } else { Probe::Done(()) })
-    });
-    Ok(swept.await?)
+    eventually("the end of the tenant's blobs", WITHIN, async || same("packs", content()?, 0)).await
 }
 
 #[tier::api]

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use client::backups::Backup;
 use client::new_idempotency_key;
 use launch::LaunchError;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tests::{Cluster, Options, Probe, until};
 use tokio::process::Command;
 
@@ -268,7 +268,8 @@ async fn a_service_that_dies_fails_one_backup_and_no_secret_is_shown() -> Result
     has_come_to_nothing(cluster, &begun.id).await?;
     next_one(cluster).await?;
     rubbish_goes(cluster, &begun.id).await?;
-    let left = server.names().into_iter().filter(|name| name.contains(&begun.id));
+    // The next backup may have taken over its packs.
+    let left = server.names().into_iter().filter(|name| name.contains(&format!("{}/", begun.id)));
     same("what is left of it", left.collect::<Vec<_>>(), Vec::new())?;
     nothing_tells_a_secret(&setting, cluster, "cannot connect").await
 }
@@ -347,12 +348,12 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
     )?;
     let server = &setting.server;
     let names = server.names();
-    let file = names.iter().find(|name| name.ends_with(&format!("{}/group-3", backup.id)));
+    let file = names.iter().find(|name| name.contains("-3-rows-"));
     let file = file.context("the file of a group")?;
     let whole = server.swap(file, None).context("its content")?;
-    setting.refuses(&wanted, 5, "group-3 is missing").await?;
+    setting.refuses(&wanted, 5, &format!("{} is missing", &file[4..])).await?;
     server.swap(file, Some(whole.slice(..whole.len() / 2)));
-    setting.refuses(&wanted, 5, "group-3: it is damaged").await?;
+    setting.refuses(&wanted, 5, &format!("{}: it is damaged", &file[4..])).await?;
     server.swap(file, Some(whole));
     server.set_delay(Duration::from_secs(5));
     setting.refuses(&RestoreArgs { timeout_s: 1, ..wanted }, 1, "no answer within 1 s").await
@@ -388,4 +389,23 @@ async fn a_schedule_deletes_older_backups_under_its_own_prefix_only() -> Result<
     ensure!(names.iter().any(|name| name.starts_with("two/")), "{names:?}");
     names.retain(|name| !name.starts_with("two/"));
     same("objects of the first cluster", names, there)
+}
+
+#[tier::faults]
+async fn requests_follow_the_bytes_and_a_backup_without_changes_stores_no_text() -> Result<()> {
+    let setting = Setting::new().await?;
+    let server = &setting.server;
+    let cluster = Cluster::start(1, setting.options("one")).await?;
+    let key = crate::stage::unlimited_account(&cluster, "many").await?.key;
+    let document = |number| json!({"text": format!("Minutes {number}. ").repeat(80)});
+    let batch = json!({"documents": Vec::from_iter((0..1_000).map(document))});
+    crate::stage::call(&cluster, 0, &key, "POST", "/v1/documents/batch", Some(&batch)).await?;
+    let at_most = |most: usize| same("requests", server.take_requests().max(most), most);
+    same("blobs", back_up(&cluster, 0).await?.blobs, Some(1_000))?;
+    at_most(200)?;
+    let second = back_up(&cluster, 0).await?;
+    at_most(100)?;
+    same("packs", server.names().iter().filter(|name| name.contains("-blobs-")).count(), 1)?;
+    replace_by_restore(&setting, cluster, &second, Options::default()).await?;
+    at_most(200)
 }

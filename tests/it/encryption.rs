@@ -203,7 +203,20 @@ async fn a_tenant_that_an_old_copy_of_its_shard_lacks_stays_in_earlier_backups()
         same("backup", back_up(cluster, 0).await?.state.as_str(), "complete")?;
         let home = tempfile::tempdir()?;
         restored(to.path(), Some(&earlier.id), home.path()).await?;
-        same("restored", folders_with(disk::readable(home.path()), WORD).contains("blobs"), true)
+        same("restored", folders_with(disk::readable(home.path()), WORD).contains("blobs"), true)?;
+
+        // A restore would leave out a deleted tenant that an old copy brings back.
+        let deleted = format!("/v1/tenants/{}", cluster.tenant()?.id);
+        cluster.stop(0).await?;
+        ensure!(std::process::Command::new("cp").arg("-a").args([&data, &old]).status()?.success());
+        cluster.restart(0).await?;
+        operator(cluster, 0, "DELETE", &deleted, None).await?.ok(200)?;
+        cluster.stop(0).await?;
+        std::fs::remove_dir_all(&data)?;
+        std::fs::rename(&old, &data)?;
+        cluster.restart(0).await?;
+        let failure = back_up(cluster, 0).await.map(drop).map_err(|error| error.to_string());
+        same("named", failure.is_err_and(|why| why.contains("delete it again")), true)
     })
     .await;
     Ok(())

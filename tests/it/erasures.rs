@@ -14,6 +14,7 @@ use crate::stage::{Account, eventually, on_three_nodes, operator, same, text, un
 mod certificates;
 mod holds;
 mod last_copy;
+mod restored;
 mod rights;
 
 const WITHIN: Duration = Duration::from_secs(90);
@@ -216,7 +217,8 @@ async fn plant_user(desk: &Desk<'_>) -> Result<String> {
 async fn only_ids_are_left(cluster: &Cluster, home: &Account) -> Result<()> {
     let target = format!("/v1/tenants/{}/records?limit=500", home.id);
     let records = operator(cluster, 0, "GET", &target, None).await?.ok(200)?;
-    let emptied = ["conversations", "erasures", "extractions", "role_uses", "document_indexes"];
+    let emptied =
+        ["conversations", "erasures", "extractions", "journal", "role_uses", "document_indexes"];
     for record in records["data"].as_array().context("no records")? {
         ensure!(emptied.iter().any(|name| record["collection"] == *name), "{record}");
         ensure!(record["value"]["page"].is_null(), "{record}");

@@ -193,9 +193,21 @@ async fn backups_stay_there(
     let listed = operator(cluster, 2, "GET", "/admin/v1/backups", None).await?.ok(200)?;
     let first = &listed["data"][0];
     same("part", text(&first["regions"][0], "region")?.as_str(), "eu")?;
-    let folder = format!("{}/blobs/{}", admin.cluster().await?.cluster_id, tenant.id);
-    ensure!(of_eu.join("regions/eu").join(&folder).is_dir());
-    ensure!(!shared.join(&folder).exists() && !shared.join("regions").exists());
+    let packs =
+        |place: &Path, part: &str| crate::backup::packs::packs(place, part).map(|it| it.len());
+    ensure!(packs(&of_eu.join("regions/eu"), "-blobs-")? > 0);
+    for shard in first["regions"][0]["shards"].as_array().context("no shards")? {
+        same("packs outside the region", packs(shared, &format!("-{shard}-"))?, 0)?;
+    }
+    let hold = json!({"legal_hold": true});
+    call(cluster, 2, &tenant.api_key, "PUT", "/v1/collections/cases", Some(&hold))
+        .await?
+        .ok(200)?;
+    let journal = format!("{}/journal", admin.cluster().await?.cluster_id);
+    let is_written =
+        async || same("written", of_eu.join("regions/eu").join(&journal).is_dir(), true);
+    eventually("the journal", crate::backup::WITHIN, is_written).await?;
+    ensure!(!shared.join(&journal).exists() && !shared.join("regions").exists());
     operator(cluster, 2, "DELETE", &format!("/v1/tenants/{}", deleted.id), None).await?.ok(200)?;
     says(cluster, 2, "cluster backup --wait", 0, "complete").await?;
     cluster.kill_all().await?;

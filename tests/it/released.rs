@@ -61,6 +61,12 @@ async fn opens_whole(commit: &str, digest: ResultsDigest) -> Result<()> {
     let (backup, data) = (home.path().join("backup"), new_home.path().join("node-0/data"));
     let report = restored(&backup, None, &data).await?;
 
+    let export = home.path().join("tenant.tar");
+    let mut command = tokio::process::Command::new(tests::binary()?);
+    command.args(["cluster", "restore", "--tenant", &tenant.id, "--from"]).arg(&backup);
+    let exported = command.arg("--export").arg(&export).output().await?;
+    ensure!(exported.status.success() && export.exists(), "{exported:?}");
+
     // All nodes get new addresses, so each one is told where the others are.
     let ports = free_ports(3)?;
     let peers: Vec<_> = ports.iter().map(|ports| format!("127.0.0.1:{}", ports.peer)).collect();

@@ -1,24 +1,21 @@
-//! The check of a whole backup. A restore begins with it, and a backup is complete only after it has passed.
+//! Reads all blobs of a backup: for a restore, or only to check them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use api::backups::BackupLoss;
-use futures::{StreamExt as _, TryStreamExt as _, future, stream};
-use protocol::jobs::Blob;
-use protocol::{Digest, TenantId};
-use raft::backup::State;
+use blobs::OfflineBlobs;
+use futures::StreamExt as _;
+use protocol::nodes::ClusterMap;
+use protocol::{Digest, GroupId, TenantId};
 use raft::boxed;
-use raft::state_machine::BlobCursor;
-use raft::state_machine::owners::{OwnedBlob, OwnerCursor};
+use raft::state_machine::StateMachine;
 
+use super::error::BackupReadError;
 use super::manifest::Group;
-use super::names;
-use super::reader::{BackupReadError, BackupReader, BlobSet};
-
-/// Blobs that are read in parallel.
-const BLOBS_MAX: usize = 4;
+use super::reader::BackupReader;
+use super::{names, references};
 
 /// Whether a backup passes its check with missing or damaged files of models. They can be uploaded again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,114 +41,81 @@ impl BackupReader {
         staging: &Path,
         models: ModelFiles,
     ) -> Result<Gaps, BackupReadError> {
-        let manifest = self.manifest();
-        let mut placed = BTreeSet::new();
         let mut gaps = Gaps::default();
-        let mut unreadable_models = BTreeSet::new();
-        for group in &manifest.groups {
-            let state = Arc::new(self.state(group, staging).await?);
-            if let Some(map) = state.map() {
-                placed = map.groups.keys().map(|group| group.0).collect();
-                if map.cluster != manifest.cluster {
-                    let what = format!("its cluster map belongs to {}", map.cluster);
-                    return Err(BackupReadError::Other { name: self.name_of(group), what });
-                }
-            }
-            let listed = self.blobs(group).await?;
-            let lost = self.lost_blobs(group, state.is_whole(), &named(&state).await?, &listed)?;
-            let unreadable = self.read_blobs(listed).await?;
-            unreadable_models.extend(owners(&state, &unreadable).await?);
-            let lacking = &lost | &unreadable;
-            gaps.lost.extend(owners(&state, &lacking).await?);
-            let parts = lacking.iter().filter(|(tenant, ..)| *tenant == TenantId::CLUSTER);
-            gaps.model_parts.extend(parts.map(|&(_, digest, _)| digest));
-        }
-        let of_parts = manifest.parts.iter().flat_map(|part| part.shards.iter().copied());
-        let groups: BTreeSet<u32> =
-            manifest.groups.iter().map(|group| group.group).chain(of_parts).collect();
-        if manifest.region.is_none() && groups != placed {
-            let name = names::manifest(manifest.cluster, manifest.backup);
-            let what = format!("it has groups {groups:?}, the cluster map {placed:?}");
-            return Err(BackupReadError::Other { name, what });
-        }
-        // Last, because this error promises that everything else is intact.
-        if models == ModelFiles::Required && !unreadable_models.is_empty() {
-            let names: Vec<String> = unreadable_models.iter().map(ToString::to_string).collect();
-            return Err(BackupReadError::Models(names.join(", ")));
+        // The meta group comes last, because its error about models promises that everything else is intact.
+        for group in self.manifest().groups.iter().rev() {
+            let state = self.state(group, staging).await?;
+            let Gaps { lost, model_parts } =
+                self.copy_blobs(group, Arc::new(state.machine().clone()), None, models).await?;
+            gaps.lost.extend(lost);
+            gaps.model_parts.extend(model_parts);
         }
         Ok(gaps)
     }
 
-    /// The blobs of a state that are not in the list of its group. The manifest must have their number.
-    fn lost_blobs(
+    /// Reads the blobs that a state refers to and that `to` lacks, and stores them there.
+    #[boxed]
+    pub async fn copy_blobs(
         &self,
         group: &Group,
-        is_whole: bool,
-        named: &BlobSet,
-        listed: &BlobSet,
-    ) -> Result<BlobSet, BackupReadError> {
-        let lost = named - listed;
-        // Some of them may have been those of an erased tenant.
-        let least = if is_whole { group.blobs.lost } else { 0 };
-        if !listed.is_subset(named) || !(least..=group.blobs.lost).contains(&(lost.len() as u64)) {
-            let what = "its blobs differ from those of the state".to_owned();
-            return Err(BackupReadError::Other { name: self.list_of(group), what });
-        }
-        Ok(lost)
-    }
-
-    /// Returns the parts of models that are missing or damaged. Any other such blob is an error.
-    async fn read_blobs(&self, listed: BlobSet) -> Result<BlobSet, BackupReadError> {
-        let read = stream::iter(listed).map(|(tenant, digest, bytes)| async move {
-            match self.blob(tenant, Blob::plain(digest, bytes)).await {
-                Ok(_) => Ok(None),
-                Err(error) if tenant == TenantId::CLUSTER && error.is_refusal() => {
-                    Ok(Some((tenant, digest, bytes)))
-                }
-                Err(error) => Err(error),
+        state: Arc<StateMachine>,
+        to: Option<&OfflineBlobs>,
+        models: ModelFiles,
+    ) -> Result<Gaps, BackupReadError> {
+        let is_meta = GroupId(group.group).is_meta();
+        let mut lacking = references::blobs(&state).await?;
+        lacking.retain(|&(tenant, digest, _)| to.is_none_or(|to| !to.has(tenant, digest)));
+        let wanted_bytes = lacking.iter().map(|(.., bytes)| bytes).sum();
+        self.progress().add(group.blobs.bytes.saturating_sub(wanted_bytes));
+        let mut reads = self.blobs(group, &lacking).await?;
+        while let Some(read) = reads.next().await {
+            let mut blobs = match read {
+                Err(error) if is_meta && error.is_refusal() => continue,
+                read => read?,
+            };
+            blobs.retain(|(tenant, digest, it)| {
+                lacking.remove(&(*tenant, *digest, it.len() as u64))
+            });
+            self.progress().add(blobs.iter().map(|(.., it)| it.len() as u64).sum());
+            if let Some(to) = to {
+                to.put(blobs).await.map_err(BackupReadError::Target)?;
+                raft::failpoint::hit("restore-blobs");
             }
-        });
-        read.buffer_unordered(BLOBS_MAX).try_filter_map(future::ok).try_collect().await
+        }
+        let lost = references::owners(&state, &lacking).await?;
+        let is_incomplete = lacking.len() as u64 > group.blobs.lost;
+        if is_incomplete && !is_meta {
+            let what = "its blobs differ from those of the state".to_owned();
+            return Err(BackupReadError::Other {
+                name: names::list(self.manifest().label(group)),
+                what,
+            });
+        }
+        if is_incomplete && models == ModelFiles::Required {
+            let names: Vec<String> = lost.iter().map(ToString::to_string).collect();
+            return Err(BackupReadError::Models(names.join(", ")));
+        }
+        let parts = lacking.iter().filter(|(tenant, ..)| *tenant == TenantId::CLUSTER);
+        Ok(Gaps { lost, model_parts: parts.map(|&(_, digest, _)| digest).collect() })
     }
-}
 
-/// The blobs that a state references.
-pub(super) async fn named(state: &Arc<State>) -> Result<BlobSet, BackupReadError> {
-    let state = Arc::clone(state);
-    let listed = tokio::task::spawn_blocking(move || {
-        let mut named = BlobSet::new();
-        let mut cursor = BlobCursor::default();
-        loop {
-            let (blobs, next) = state.machine().blobs(cursor);
-            named.extend(blobs.into_iter().map(|(tenant, blob)| (tenant, blob.digest, blob.bytes)));
-            let Some(next) = next else { return named };
-            cursor = next;
-        }
-    });
-    listed.await.map_err(|error| BackupReadError::Broken(error.to_string()))
-}
-
-/// The documents, jobs, models and other records of a state that reference these blobs.
-pub(super) async fn owners(
-    state: &Arc<State>,
-    blobs: &BlobSet,
-) -> Result<BTreeSet<BackupLoss>, BackupReadError> {
-    let state = Arc::clone(state);
-    let blobs = blobs.iter().map(|&(tenant, digest, _)| (tenant, digest)).collect();
-    let found = tokio::task::spawn_blocking(move || {
-        let mut found = BTreeSet::new();
-        let mut cursor = OwnerCursor::default();
-        loop {
-            let (owned, next) = state.machine().owners(&blobs, cursor);
-            found.extend(owned.iter().map(loss));
-            let Some(next) = next else { return found };
-            cursor = next;
-        }
-    });
-    found.await.map_err(|error| BackupReadError::Broken(error.to_string()))
-}
-
-fn loss(OwnedBlob { tenant, owner, .. }: &OwnedBlob) -> BackupLoss {
-    let tenant_id = (*tenant != TenantId::CLUSTER).then(|| tenant.to_string());
-    BackupLoss { tenant_id, owner: owner.to_string() }
+    /// Checks that the manifest has exactly the groups of its cluster map.
+    pub(super) fn check_map(&self, map: &ClusterMap) -> Result<(), BackupReadError> {
+        let manifest = self.manifest();
+        let of_parts = manifest.parts.iter().flat_map(|part| part.shards.iter().copied());
+        let groups: BTreeSet<u32> =
+            manifest.groups.iter().map(|it| it.group).chain(of_parts).collect();
+        let placed: BTreeSet<u32> = map.groups.keys().map(|group| group.0).collect();
+        let what = if map.cluster != manifest.cluster {
+            format!("its cluster map belongs to {}", map.cluster)
+        } else if groups != placed {
+            format!("it has groups {groups:?}, the cluster map {placed:?}")
+        } else {
+            return Ok(());
+        };
+        Err(BackupReadError::Other {
+            name: names::manifest(manifest.cluster, manifest.backup),
+            what,
+        })
+    }
 }

@@ -14,8 +14,9 @@ use protocol::{ClusterId, Digest, GroupId, TenantId};
 use raft::backup::{BackupKeys, FileError};
 use tracing::info;
 
+use super::error::BackupReadError;
 use super::names;
-use super::reader::BackupReadError;
+use super::packed::pack::Packs;
 use super::store::{Store, StoreError};
 
 /// Enough for millions of tenants.
@@ -32,6 +33,8 @@ pub(super) struct KeyFile {
     cluster: ClusterId,
     root: RootKeys,
     names: Vec<String>,
+    /// See [`BackupKeys::owners`], for the keys in these files.
+    owners: usize,
 }
 
 impl KeyFile {
@@ -42,15 +45,21 @@ impl KeyFile {
         root: &RootKeys,
     ) -> Result<Self, BackupReadError> {
         let keys = BackupKeys::default();
-        let mut file =
-            Self { keys, store: store.clone(), cluster, root: root.clone(), names: Vec::new() };
+        let mut file = Self {
+            keys,
+            store: store.clone(),
+            cluster,
+            root: root.clone(),
+            names: Vec::new(),
+            owners: 0,
+        };
         let mut attempt = 1;
         loop {
             match file.read_all().await {
                 Err(BackupReadError::Store(StoreError::Gone(_))) if attempt < ATTEMPTS_MAX => {
                     attempt += 1;
                 }
-                read => return read.map(|()| file),
+                read => return read.map(|()| Self { owners: file.keys.owners(), ..file }),
             }
         }
     }
@@ -79,13 +88,19 @@ impl KeyFile {
         if deleted.is_empty() {
             return Ok(());
         }
-        let keys = &self.keys;
-        deleted.iter().for_each(|&tenant| keys.erase(tenant));
-        let groups: BTreeSet<GroupId> = deleted.iter().map(|&it| map.shard_of(it)).collect();
-        groups.into_iter().for_each(|group| keys.erase(keys.owner_of_outcomes(group)));
+        forget(&self.keys, map, deleted);
         self.write().await?;
         info!(tenants = deleted.len(), "deleted tenants erased from all backups");
         Ok(())
+    }
+
+    /// Stores new keys, before any object depends on them.
+    pub(super) async fn write_new(&mut self) -> Result<(), BackupReadError> {
+        if self.owners == self.keys.owners() { Ok(()) } else { self.write().await }
+    }
+
+    pub(super) fn packs(&self) -> Packs {
+        Packs { store: self.store.clone(), cluster: self.cluster, keys: self.keys.clone() }
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -131,6 +146,7 @@ impl KeyFile {
 
     /// Replaces the files by one with the present keys, under a newly wrapped key.
     pub(super) async fn write(&mut self) -> Result<(), BackupReadError> {
+        let owners = self.keys.owners();
         let frames = self.keys.encode().map_err(|why| BackupReadError::Broken(why.to_string()))?;
         let framed = |frame: &Vec<u8>| [&(frame.len() as u32).to_le_bytes(), &frame[..]].concat();
         let plain: Vec<u8> = frames.iter().flat_map(framed).collect();
@@ -150,6 +166,7 @@ impl KeyFile {
                 return Err(BackupReadError::Other { name: name.clone(), what });
             }
         }
+        self.owners = owners;
         for old in std::mem::replace(&mut self.names, new.into()) {
             self.store.remove(&old).await?;
         }
@@ -165,4 +182,12 @@ impl KeyFile {
     fn place(&self) -> Vec<u8> {
         names::keys(self.cluster).into_bytes()
     }
+}
+
+/// Drops the keys of tenants, and those for the outcomes of Idempotency-Keys in their shards.
+pub(super) fn forget(keys: &BackupKeys, map: &ClusterMap, tenants: &[TenantId]) {
+    let with_keys = tenants.iter().filter(|&&it| keys.newest(it).is_some());
+    let groups: BTreeSet<GroupId> = with_keys.map(|&it| map.shard_of(it)).collect();
+    tenants.iter().for_each(|&tenant| keys.erase(tenant));
+    groups.into_iter().for_each(|group| keys.erase(keys.owner_of_outcomes(group)));
 }

@@ -2,21 +2,22 @@
 //! that a promotion has left unused.
 
 use futures::{StreamExt as _, future, stream};
+use protocol::BackupId;
 use protocol::nodes::ClusterMap;
-use protocol::peer::{OwnerRequest, OwnerResponse};
-use protocol::{BackupId, Refusal, TenantId};
 
+use super::error::BackupReadError;
 use super::keys::KeyFile;
-use super::prune::{self, Keep};
-use super::reader::{self, BackupReadError};
+use super::packed::pack::Packs;
+use super::prune::{self, Earlier, Keep};
+use super::session::is_deleted;
 use super::store::Store;
-use super::{Inner, names, run};
+use super::{Inner, names};
 
 /// Tenants that are looked up in parallel.
 const LOOKUPS_MAX: usize = 32;
 
 /// Deletes the parts of all backups but the `retained` ones. In a location that lacks the `newest` backup, it also
-/// deletes unreferenced blobs and the keys of deleted tenants, which no backup does there.
+/// deletes unused content and the keys of deleted tenants, which no backup does there.
 pub(super) async fn remove(
     inner: &Inner,
     store: &Store,
@@ -27,17 +28,21 @@ pub(super) async fn remove(
     let cluster = map.cluster;
     // Listed first, so that the keys of a backup that begins now stay.
     let key_files = store.names(&names::keys(cluster)).await?;
-    let present = reader::backups(store, cluster).await?;
-    if present.iter().any(|&backup| backup > newest) {
+    let packs = Packs { store: store.clone(), cluster, keys: Default::default() }.list().await?;
+    let mut earlier = Earlier { packs, backups: inner.backups(store, cluster).await? };
+    if earlier.backups.iter().any(|it| it.id > newest) {
         return Ok(());
     }
-    let mut kept = prune::retire(store, cluster, newest, Keep::Listed(retained)).await?;
-    if present.contains(&newest) {
+    let has_newest = earlier.backups.iter().any(|it| it.id == newest);
+    earlier.backups.retain(|it| it.id != newest);
+    let kept = prune::retire(store, cluster, &earlier.backups, Keep::Listed(retained)).await?;
+    if has_newest {
         return Ok(());
     }
-    kept.retain(|&backup| backup != newest);
     if kept.is_empty() {
-        store.remove_folder(&names::blobs(cluster)).await?;
+        for folder in [names::blobs, names::packs, names::journal].map(|name| name(cluster)) {
+            store.remove_folder(&folder).await?;
+        }
         for name in key_files {
             store.remove(&format!("{}/{name}", names::keys(cluster))).await?;
         }
@@ -48,12 +53,7 @@ pub(super) async fn remove(
         .map(|tenant| async move { is_deleted(inner, map, tenant).await.then_some(tenant) })
         .buffer_unordered(LOOKUPS_MAX)
         .filter_map(future::ready);
-    file.erase(map, &deleted.collect::<Vec<_>>().await).await?;
-    prune::sweep(store, &file.keys, map, &kept).await
-}
-
-async fn is_deleted(inner: &Inner, map: &ClusterMap, tenant: TenantId) -> bool {
-    let found = inner.router.request(map.shard_of(tenant), OwnerRequest::Tenant(tenant)).await;
-    matches!(found.result, Ok(OwnerResponse::Refused(Refusal::NotFound)))
-        && run::is_announced(inner, map, tenant).await
+    let deleted: Vec<_> = deleted.collect().await;
+    file.erase(map, &deleted).await?;
+    prune::sweep(&file.packs(), map, &earlier, &kept, !deleted.is_empty()).await
 }

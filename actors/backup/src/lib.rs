@@ -1,10 +1,11 @@
 //! Backups of the whole cluster. The leader of the meta group makes them while the cluster works, one at a time; any
 //! node lists them.
 //!
-//! Invariants: a manifest is written only after everything that it names was written and read back, and only by the
-//! current leader of the meta group. Nothing is deleted before that. A backup is complete only after it has passed the
-//! check of a restore, and no blob is deleted between that check and the next backup.
+//! Invariants: a manifest is written only after everything that it names, and only by the current leader of the meta
+//! group. Nothing is deleted before that. A backup is complete only after it has passed its check, and no content is
+//! deleted between that check and the next backup.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -13,46 +14,54 @@ use actors::System;
 use actors::remote::{Envelope, PeerTransport, ReplyFrame};
 use actors::router::Router;
 use base::clock;
-use base::metrics::metrics;
 use base::root_key::RootKeys;
 use blobs::Blobs;
 use bytes::Bytes;
-use protocol::{BackupId, ClusterId, GroupId, Name, NodeId, TenantId, codec};
+use futures::{StreamExt as _, TryStreamExt as _, future, stream};
+use protocol::{BackupId, ClusterId, Digest, GroupId, Name, NodeId, TenantId, codec};
 use raft::{NodeHost, boxed};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
-use tracing::{error, info, warn};
 
 mod check;
+mod error;
+mod history;
 mod https;
 mod inbound;
+mod journal;
 mod keys;
+mod leader;
 mod leftovers;
 mod location;
+mod loose;
 mod manifest;
 mod names;
-mod order;
+mod packed;
 mod prune;
 mod reader;
+mod references;
 mod regions;
 mod run;
 mod schedule;
+mod session;
+mod status;
 mod store;
 mod uploads;
 
 pub use base::credentials::CredentialsError;
 pub use check::{Gaps, ModelFiles};
+pub use error::BackupReadError;
 pub use https::{S3ClientError, S3RequestError};
+pub use journal::EntryId;
 pub use location::{BackupLocation, BackupLocationError, Bucket, S3};
-pub use manifest::{Group, Manifest, Part};
-pub use reader::{BackupReadError, BackupReader, BlobSet};
+pub use manifest::{Group, Manifest, Packed, Part};
+pub use reader::{BackupReader, Progress};
+pub use status::BackupStatus;
 pub use store::StoreError;
 pub use uploads::UploadBucket;
 
+use history::{Found, History, Stage};
 use keys::KeyFile;
-use order::Order;
-use reader::Stage;
-use run::{RunError, Scope};
+use status::status;
 use store::Store;
 
 /// Envelope kind: a request to the leader of the meta group about backups.
@@ -61,10 +70,9 @@ pub(crate) const KIND_BACKUP: u16 = 7;
 const STATUS_TIMEOUT_MS: u32 = 2_000;
 /// Maximum number of backups in a list; it has the newest ones.
 pub const LISTED_MAX: usize = 1_000;
-/// Maximum length of the stored reason of a failure.
-const REASON_BYTES_MAX: u64 = 4 << 10;
-/// The reason of a backup that has a manifest, no passed check and no stored reason.
-const UNCHECKED: &str = "its node stopped before the check after pruning had passed";
+
+/// Blobs: tenant, digest and length of each.
+type BlobSet = BTreeSet<(TenantId, Digest, u64)>;
 
 /// Settings of backups.
 #[derive(Debug, Clone, Default)]
@@ -107,18 +115,6 @@ impl From<StoreError> for BackupError {
     }
 }
 
-/// The state of a backup.
-#[derive(Debug, Clone)]
-pub enum BackupStatus {
-    Running,
-    Complete(Box<Manifest>),
-    Failed(String),
-    /// Started and not finished, and no node works on it: its node failed.
-    Interrupted,
-    /// Its manifest cannot be read.
-    Damaged(String),
-}
-
 /// Makes and finds the backups of the cluster. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Backups {
@@ -133,7 +129,9 @@ pub(crate) struct Inner {
     settings: Settings,
     transport: OnceLock<Arc<dyn PeerTransport>>,
     running: Mutex<Option<BackupId>>,
-    order: tokio::sync::Mutex<Order>,
+    history: tokio::sync::Mutex<History>,
+    /// The leadership in which this node has last looked for an interrupted backup.
+    taken_over: tokio::sync::Mutex<Option<protocol::owner::Owner>>,
 }
 
 impl std::fmt::Debug for Inner {
@@ -165,11 +163,13 @@ impl Backups {
     #[must_use]
     pub fn start_schedule(system: &System, settings: Settings) -> Self {
         let System { host, router, blobs, .. } = system.clone();
-        let (transport, running, order) = Default::default();
+        let (transport, running, history, taken_over) = Default::default();
         let parts = regions::Parts::default();
-        let inner = Inner { host, router, blobs, parts, settings, transport, running, order };
+        let inner =
+            Inner { host, router, blobs, parts, settings, transport, running, history, taken_over };
         let backups = Self { inner: Arc::new(inner) };
         tokio::spawn(backups.clone().schedule());
+        tokio::spawn(backups.clone().follow_leadership());
         tokio::spawn(backups.clone().watch_location());
         backups
     }
@@ -215,15 +215,28 @@ impl Backups {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         let running = self.running().await?;
         self.shared_newest().await?;
-        let mut found = self.inner.order.lock().await.backups(&store, cluster).await?;
-        found.extend(running.filter(|running| !found.contains(running)));
-        let mut all = Vec::new();
-        for backup in found.into_iter().rev().take(LISTED_MAX) {
-            if let Some(status) = status(&store, cluster, backup, running).await? {
-                all.push((backup, status));
+        let mut found = self.inner.backups(&store, cluster).await?;
+        let unlisted = running.filter(|&id| found.iter().all(|it| it.id != id));
+        found.extend(unlisted.map(|id| Found { id, stage: Stage::Begun, facts: None }));
+        let store = &store;
+        let read = |Found { id, stage, .. }| async move {
+            if running == Some(id) {
+                return Ok(Some((id, BackupStatus::Running)));
             }
-        }
-        Ok(all)
+            Ok(status(store, cluster, id, stage).await?.map(|status| (id, status)))
+        };
+        let reads = stream::iter(found.into_iter().rev().take(LISTED_MAX)).map(read);
+        reads.buffered(store::SMALL_AT_ONCE).try_filter_map(future::ok).try_collect().await
+    }
+
+    /// The ids of the newest backups in any state, newest first. This reads none of them.
+    #[boxed]
+    pub async fn ids(&self) -> Result<Vec<BackupId>, BackupError> {
+        let running = self.running().await?;
+        self.shared_newest().await?;
+        let found = self.inner.backups(&self.store().await?, self.cluster()?).await?;
+        let others = found.iter().rev().map(|it| it.id).filter(|&id| running != Some(id));
+        Ok(running.into_iter().chain(others).take(LISTED_MAX).collect())
     }
 
     /// The state of a backup; `None` if it does not exist.
@@ -231,8 +244,11 @@ impl Backups {
     pub async fn get(&self, backup: BackupId) -> Result<Option<BackupStatus>, BackupError> {
         let (store, cluster) = (self.store().await?, self.cluster()?);
         // Requested before the location is read: a backup that ends in between has its final state by then.
-        let running = self.running().await?;
-        let status = status(&store, cluster, backup, running).await?;
+        if self.running().await? == Some(backup) {
+            return Ok(Some(BackupStatus::Running));
+        }
+        let Found { stage, .. } = Found::read(&store, cluster, backup).await?;
+        let status = status(&store, cluster, backup, stage).await?;
         if status.is_none() {
             self.shared_newest().await?;
         }
@@ -300,6 +316,7 @@ impl Backups {
         if !self.leads() {
             return Some(LeaderResponse::NotLeader);
         }
+        self.take_over().await;
         Some(match request {
             LeaderRequest::Newest => LeaderResponse::Newest(self.newest().await.ok()?),
             LeaderRequest::Start(backup) if self.inner.settings.to.is_some() => {
@@ -315,92 +332,28 @@ impl Backups {
     fn leads(&self) -> bool {
         self.inner.host.group(GroupId::META).is_some_and(|meta| meta.is_owner())
     }
-
-    /// Starts a backup unless one is being made. Returns the one that is being made now.
-    fn begin(&self, backup: BackupId) -> BackupId {
-        let mut running = self.inner.running();
-        if let Some(running) = *running {
-            return running;
-        }
-        *running = Some(backup);
-        let backups = self.clone();
-        tokio::spawn(async move {
-            let made = tokio::spawn(backups.clone().make(backup)).await;
-            if let Err(panicked) = made {
-                error!(%backup, %panicked, "backup not made");
-                metrics().backup.failures.inc();
-            }
-            *backups.inner.running() = None;
-        });
-        backup
-    }
-
-    async fn make(self, backup: BackupId) {
-        let (began, failed) = (Instant::now(), &metrics().backup.failures);
-        info!(%backup, "backup begun");
-        let store = match self.store().await {
-            Ok(store) => store,
-            Err(why) => {
-                failed.inc();
-                return error!(%backup, %why, "backup not made");
-            }
-        };
-        let made = tokio::select! {
-            biased;
-            () = self.until_not_leader() => Err(RunError::NotLeader),
-            made = Box::pin(self.write_all(&store, backup)) => made,
-        };
-        match made {
-            Ok(manifest) => {
-                let (bytes, blobs, took) = (manifest.bytes(), manifest.blobs(), began.elapsed());
-                metrics().backup.succeeded(began_ms(backup), bytes, took);
-                info!(%backup, bytes, blobs, ?took, "backup complete");
-                if let lost @ 1.. = manifest.lost_blobs() {
-                    error!(%backup, lost, "backup lacks blobs that are lost on every replica");
-                }
-                regions::prune_all(&self.inner, &store, backup).await;
-            }
-            Err(why) => {
-                failed.inc();
-                error!(%backup, %why, "backup not made");
-                self.write_failure(&store, backup, &why).await;
-            }
-        }
-    }
-
-    /// The regions come first, because the cluster map must be the newest state of a backup.
-    async fn write_all(&self, store: &Store, backup: BackupId) -> Result<Manifest, RunError> {
-        let map = self.inner.router.map().ok_or(RunError::NoMap)?;
-        let mut retained = Vec::new();
-        if map.has_regions() {
-            retained = prune::complete(store, map.cluster).await?;
-        }
-        let parts = regions::make_all(&self.inner, &map, backup, &retained).await?;
-        Box::pin(run::run(&self.inner, store, &map, backup, Scope::Cluster { parts })).await
-    }
-
-    /// Returns as soon as this node does not lead the meta group. The next leader may then make a backup, and the
-    /// cluster makes only one at a time.
-    async fn until_not_leader(&self) {
-        let Some(meta) = self.inner.host.group(GroupId::META) else { return };
-        let mut leadership = meta.leadership();
-        let Some(owned) = leadership.borrow().owned else { return };
-        // An error means that this node has no replica of the group any more.
-        let _ = leadership.wait_for(|now| now.owned != Some(owned)).await;
-    }
-
-    async fn write_failure(&self, store: &Store, backup: BackupId, why: &RunError) {
-        let Ok(cluster) = self.cluster() else { return };
-        let mut text = why.to_string();
-        text.truncate(text.floor_char_boundary(REASON_BYTES_MAX as usize));
-        if let Err(error) = store.put(&names::failure(cluster, backup), Bytes::from(text)).await {
-            // Without the reason, the backup is listed as interrupted.
-            warn!(%backup, %error, "failure reason not written");
-        }
-    }
 }
 
 impl Inner {
+    /// The backups in a location, oldest first.
+    async fn backups(&self, store: &Store, cluster: ClusterId) -> Result<Vec<Found>, StoreError> {
+        self.history.lock().await.backups(store, cluster).await
+    }
+
+    async fn complete(
+        &self,
+        store: &Store,
+        cluster: ClusterId,
+    ) -> Result<Vec<BackupId>, StoreError> {
+        let all = self.backups(store, cluster).await?;
+        Ok(all.iter().filter(|it| it.stage == Stage::Complete).map(|it| it.id).collect())
+    }
+
+    async fn store_of(&self, region: &Name) -> Result<Store, BackupError> {
+        let location = self.settings.region_to.as_ref().or(self.settings.to.as_ref());
+        Ok(Store::open(location.ok_or(BackupError::NoLocation)?).await?.of_region(region.as_str()))
+    }
+
     fn running(&self) -> MutexGuard<'_, Option<BackupId>> {
         self.running.lock().unwrap_or_else(|_| std::process::abort())
     }
@@ -416,37 +369,4 @@ pub fn began_ms(backup: BackupId) -> u64 {
 #[must_use]
 pub fn new_id() -> BackupId {
     BackupId(clock::new_id().as_u128())
-}
-
-async fn status(
-    store: &Store,
-    cluster: ClusterId,
-    backup: BackupId,
-    running: Option<BackupId>,
-) -> Result<Option<BackupStatus>, StoreError> {
-    if running == Some(backup) {
-        return Ok(Some(BackupStatus::Running));
-    }
-    let stage = reader::stage(store, cluster, backup).await?;
-    if stage == Stage::Complete {
-        return match reader::manifest(store, cluster, backup).await {
-            Ok(manifest) => Ok(Some(BackupStatus::Complete(Box::new(manifest)))),
-            // Pruning has just deleted it.
-            Err(BackupReadError::Store(StoreError::Gone(_))) => Ok(None),
-            Err(BackupReadError::Store(error)) => Err(error),
-            Err(error) => Ok(Some(BackupStatus::Damaged(error.to_string()))),
-        };
-    }
-    match store.get(&names::failure(cluster, backup), REASON_BYTES_MAX).await {
-        Ok(why) => {
-            return Ok(Some(BackupStatus::Failed(String::from_utf8_lossy(&why).into_owned())));
-        }
-        Err(StoreError::Gone(_)) => {}
-        Err(error) => return Err(error),
-    }
-    if stage == Stage::Written {
-        return Ok(Some(BackupStatus::Failed(UNCHECKED.to_owned())));
-    }
-    let begun = reader::backups(store, cluster).await?.contains(&backup);
-    Ok(begun.then_some(BackupStatus::Interrupted))
 }

@@ -8,11 +8,13 @@ use std::fmt::Display;
 
 use api::backups::BackupLoss;
 use protocol::{BackupId, ClusterId, Digest, GroupId, NodeId};
-use raft::backup::Summary;
-pub(super) use raft::backup::file::{FORMAT, PLAIN_FORMAT};
+pub(super) use raft::backup::file::{FORMAT as LOOSE_FORMAT, PLAIN_FORMAT};
+use raft::backup::{BackupFileId, Summary};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+/// The format with packs.
+pub(super) const FORMAT: u32 = 4;
 /// Maximum length of a manifest, which has some hundred bytes for each group.
 pub(super) const BYTES_MAX: u64 = 4 << 20;
 /// Most owners of lost blobs that a manifest names.
@@ -53,6 +55,20 @@ pub struct Manifest {
     /// Set in the manifest of such a part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packed: Option<Packed>,
+}
+
+/// The fields of format 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Packed {
+    /// Hash of the catalog.
+    #[serde(with = "text")]
+    pub catalog: Digest,
+    /// A backup that has all its packs but those that it has written itself.
+    #[serde(with = "optional_text")]
+    pub base: Option<BackupId>,
 }
 
 /// The shards of a region in a backup.
@@ -72,7 +88,7 @@ pub struct Part {
     pub sha256: Digest,
 }
 
-/// A Raft group in a backup: the file `group-N` has its state, and `blobs-N` the names of its blobs.
+/// A Raft group in a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
@@ -84,8 +100,9 @@ pub struct Group {
     #[serde(with = "text")]
     pub digest: Digest,
     pub rows: u64,
-    /// Length of the state file.
+    /// Length of the rows, or of the state file.
     pub bytes: u64,
+    /// Hash of the list of its chunks, or of the state file.
     #[serde(with = "text")]
     pub sha256: Digest,
     pub blobs: Blobs,
@@ -97,12 +114,18 @@ pub struct Group {
 pub struct Blobs {
     pub count: u64,
     pub bytes: u64,
-    /// Hash of the file with their names.
+    /// Hash of the file with their names; zero in a backup with packs.
     #[serde(with = "text")]
     pub sha256: Digest,
     /// Number of further blobs that were lost on every replica. The file does not have their names.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lost: u64,
+}
+
+impl Default for Blobs {
+    fn default() -> Self {
+        Self { count: 0, bytes: 0, sha256: Digest([0; 32]), lost: 0 }
+    }
 }
 
 fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
@@ -152,7 +175,11 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Bytes of all state files and blobs.
+    pub(super) fn label(&self, group: &Group) -> BackupFileId {
+        BackupFileId { cluster: self.cluster, backup: self.backup, group: GroupId(group.group) }
+    }
+
+    /// Bytes of all states and blobs, before compression.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.groups.iter().map(|group| group.bytes + group.blobs.bytes).sum()
@@ -236,6 +263,28 @@ mod text {
     }
 }
 
+mod optional_text {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{BackupId, text};
+
+    #[derive(Serialize, Deserialize)]
+    struct Id(#[serde(with = "text")] BackupId);
+
+    pub(super) fn serialize<S: Serializer>(
+        id: &Option<BackupId>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        id.map(Id).serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Option<BackupId>, D::Error> {
+        Ok(Option::<Id>::deserialize(from)?.map(|Id(id)| id))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -263,6 +312,7 @@ mod tests {
             lost: Vec::new(),
             parts: Vec::new(),
             region: None,
+            packed: Some(Packed { catalog: Digest([8; 32]), base: Some(BackupId(9)) }),
         }
     }
 

@@ -22,6 +22,27 @@ pub(super) fn failure(cluster: ClusterId, backup: BackupId) -> String {
     format!("{cluster}/{backup}/failure")
 }
 
+/// With its hash, so that a former leader cannot replace that of its successor.
+pub(super) fn catalog(cluster: ClusterId, backup: BackupId, sha256: Digest) -> String {
+    format!("{cluster}/{backup}/catalog-{sha256}")
+}
+
+pub(super) fn hash_of_catalog(file: &str) -> Option<Digest> {
+    Digest::parse(file.strip_prefix("catalog-")?).ok()
+}
+
+pub(super) fn packs(cluster: ClusterId) -> String {
+    format!("{cluster}/packs")
+}
+
+pub(super) fn journal(cluster: ClusterId) -> String {
+    format!("{cluster}/journal")
+}
+
+pub(super) fn deleted(cluster: ClusterId) -> String {
+    format!("{cluster}/deleted")
+}
+
 pub(super) fn group(BackupFileId { cluster, backup, group }: BackupFileId) -> String {
     format!("{cluster}/{backup}/group-{group}")
 }

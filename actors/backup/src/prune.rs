@@ -1,17 +1,20 @@
-//! Deletes old backups, unfinished backups, and blobs that no remaining backup references.
+//! Deletes old and unfinished backups, and what no remaining backup needs.
+//!
+//! Invariant: only backups and packs are deleted that were listed before this node last proved to lead, and no pack of
+//! a backup that was unfinished then. So a former leader deletes nothing that its successor uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::nodes::ClusterMap;
-use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
-use raft::backup::BackupKeys;
-use tracing::{info, warn};
+use protocol::{BackupId, ClusterId, Time};
+use tracing::info;
 
-use super::manifest::Manifest;
-use super::names;
-use super::order::Order;
-use super::reader::{self, BackupReadError, BackupReader, Stage};
-use super::store::Store;
+use super::error::BackupReadError;
+use super::history::{Found, Stage};
+use super::packed::catalog::Catalog;
+use super::packed::pack::{Listing, Packs};
+use super::store::{Store, StoreError};
+use super::{journal, loose, names};
 
 /// The complete backups that stay beside a new one.
 #[derive(Clone, Copy, Debug)]
@@ -21,136 +24,111 @@ pub(super) enum Keep<'a> {
     Listed(&'a [BackupId]),
 }
 
-/// The complete backups in a location.
-pub(super) async fn complete(
-    store: &Store,
-    cluster: ClusterId,
-) -> Result<Vec<BackupId>, BackupReadError> {
-    let mut complete = Vec::new();
-    for backup in reader::backups(store, cluster).await? {
-        complete.extend(
-            (reader::stage(store, cluster, backup).await? == Stage::Complete).then_some(backup),
-        );
-    }
-    Ok(complete)
+/// The content of a location at the start of a backup, without that backup.
+#[derive(Debug)]
+pub(super) struct Earlier {
+    /// Oldest first.
+    pub(super) backups: Vec<Found>,
+    pub(super) packs: Listing,
 }
 
-/// Deletes all backups but those to keep and `new`, which was written and read back. One complete backup stays in any
-/// case, because `new` may yet fail its check. No other backup may be in progress.
-pub(super) async fn prune(
-    store: &Store,
-    keys: &BackupKeys,
-    map: &ClusterMap,
-    new: BackupId,
-    keep: Keep<'_>,
-) -> Result<(), BackupReadError> {
-    let keep = if matches!(keep, Keep::Newest(1)) { Keep::Newest(2) } else { keep };
-    let kept = retire(store, map.cluster, new, keep).await?;
-    sweep(store, keys, map, &kept).await
-}
-
-/// Deletes all backups but `new` and those to keep, and no blobs. Returns those that remain.
+/// Deletes all of these backups but those to keep, and none of their packs or blobs. Returns the rest, oldest first.
 pub(super) async fn retire(
     store: &Store,
     cluster: ClusterId,
-    new: BackupId,
+    backups: &[Found],
     keep: Keep<'_>,
-) -> Result<Vec<BackupId>, BackupReadError> {
-    let mut kept = vec![new];
-    let all = Order::default().backups(store, cluster).await?;
-    for backup in all.into_iter().rev().filter(|&backup| backup != new) {
+) -> Result<Vec<Found>, StoreError> {
+    let mut kept = Vec::new();
+    for found in backups.iter().rev() {
         let is_wanted = match keep {
-            Keep::Newest(most) => most == 0 || kept.len() < most,
-            Keep::Listed(listed) => listed.contains(&backup),
+            Keep::Newest(most) => most == 0 || kept.len() + 1 < most,
+            Keep::Listed(listed) => listed.contains(&found.id),
         };
-        if is_wanted && reader::stage(store, cluster, backup).await? == Stage::Complete {
-            kept.push(backup);
+        // The newest one may be the only one that stays, so a remembered stage is not enough.
+        let is_first = is_wanted && kept.is_empty();
+        let stage =
+            if is_first { Found::read(store, cluster, found.id).await?.stage } else { found.stage };
+        if is_wanted && stage.min(found.stage) == Stage::Complete {
+            kept.push(*found);
             continue;
         }
         // The manifest is deleted first, so that a partly deleted backup does not count as complete.
-        store.remove(&names::manifest(cluster, backup)).await?;
-        store.remove_folder(&names::folder(cluster, backup)).await?;
-        info!(%backup, "backup removed");
+        store.remove(&names::manifest(cluster, found.id)).await?;
+        raft::failpoint::hit("prune-backup");
+        store.remove_folder(&names::folder(cluster, found.id)).await?;
+        info!(backup = %found.id, "backup removed");
     }
+    kept.reverse();
     Ok(kept)
 }
 
-/// Deletes the blobs that none of the `kept` backups refers to.
+/// Deletes the packs, blobs and entries of the journal that none of the `kept` backups needs. `has_erased` says that a
+/// tenant has just lost its key.
 pub(super) async fn sweep(
-    store: &Store,
-    keys: &BackupKeys,
+    packs: &Packs,
     map: &ClusterMap,
-    kept: &[BackupId],
+    earlier: &Earlier,
+    kept: &[Found],
+    has_erased: bool,
 ) -> Result<(), BackupReadError> {
-    let cluster = map.cluster;
-    let mut manifests = Vec::new();
-    for &backup in kept {
-        match reader::manifest(store, cluster, backup).await {
-            Ok(manifest) => manifests.push(manifest),
-            Err(error) => {
-                // The blobs of a damaged backup are unknown, so no blob is deleted while it exists.
-                warn!(%backup, %error, "unused blobs of backups not removed");
-                return Ok(());
+    if let Some(damaged) = kept.iter().find(|it| it.facts.is_none()) {
+        let name = names::manifest(packs.cluster, damaged.id);
+        return Err(BackupReadError::damaged(name, "the content that it needs is unknown"));
+    }
+    let earliest = sweep_packs(packs, earlier, kept).await?;
+    let without_packs = |all: &[Found]| -> Vec<BackupId> {
+        all.iter()
+            .filter(|it| it.facts.is_some_and(|it| it.packed.is_none()))
+            .map(|it| it.id)
+            .collect()
+    };
+    let loose = without_packs(kept);
+    if loose.is_empty() {
+        packs.store.remove_folder(&names::blobs(packs.cluster)).await?;
+        journal::prune(packs, map, &earliest).await?;
+    } else if has_erased || loose != without_packs(&earlier.backups) {
+        loose::sweep::sweep(packs, map, &loose).await?;
+    }
+    Ok(())
+}
+
+/// A backup uses its own packs and those of its base, so only the catalogs of backups whose base is gone are read.
+/// Returns the earliest time that they have of each group.
+async fn sweep_packs(
+    packs: &Packs,
+    earlier: &Earlier,
+    kept: &[Found],
+) -> Result<BTreeMap<u32, Time>, BackupReadError> {
+    let ids: BTreeSet<BackupId> = kept.iter().map(|it| it.id).collect();
+    let unfinished =
+        earlier.backups.iter().filter(|it| it.stage != Stage::Complete).map(|it| it.id);
+    let spared: BTreeSet<BackupId> = unfinished.chain(ids.iter().copied()).collect();
+    let mut unused = earlier.packs.clone();
+    unused.retain(|name, _| !spared.contains(&name.backup));
+    let mut earliest = BTreeMap::new();
+    for Found { id, facts, .. } in kept {
+        let packed = facts.and_then(|facts| facts.packed);
+        let Some(packed) = packed.filter(|it| it.base.is_none_or(|base| !ids.contains(&base)))
+        else {
+            continue;
+        };
+        // The late manifest of a former leader may name another catalog than the one that this node has seen.
+        let files = packs.store.names(&names::folder(packs.cluster, *id)).await?;
+        let others = files.iter().filter_map(|name| names::hash_of_catalog(name));
+        for sha256 in BTreeSet::from_iter(others.chain([packed.catalog])) {
+            let catalog = Catalog::read(packs, *id, sha256).await?;
+            for pack in catalog.packs() {
+                unused.remove(&pack.name);
+            }
+            for (&number, group) in &catalog.groups {
+                let time = group.head()?.time();
+                earliest.entry(number).and_modify(|it| *it = time.min(*it)).or_insert(time);
             }
         }
     }
-    let mut tenants: BTreeMap<GroupId, Vec<TenantId>> = BTreeMap::new();
-    for folder in store.folders(&names::blobs(cluster)).await? {
-        let Ok(tenant) = TenantId::parse(&folder) else { continue };
-        tenants.entry(map.group_of_blobs(tenant)).or_default().push(tenant);
-    }
-    for (group, tenants) in tenants {
-        let needed = needed(store, keys, &manifests, group).await?;
-        for tenant in tenants {
-            sweep_tenant(store, map, tenant, &needed).await?;
-        }
-    }
-    Ok(())
-}
-
-/// The blobs that the remaining backups refer to.
-type Needed = BTreeSet<(TenantId, Digest)>;
-
-/// The blobs of one group that the remaining backups reference.
-async fn needed(
-    store: &Store,
-    keys: &BackupKeys,
-    manifests: &[Manifest],
-    group: GroupId,
-) -> Result<Needed, BackupReadError> {
-    let mut needed = Needed::new();
-    for manifest in manifests {
-        let source = BackupReader::new(store.clone(), manifest.clone(), keys.clone());
-        for of in manifest.groups.iter().filter(|of| of.group == group.0) {
-            let listed = source.blobs(of).await?;
-            needed.extend(listed.into_iter().map(|(tenant, digest, _)| (tenant, digest)));
-        }
-    }
-    Ok(needed)
-}
-
-async fn sweep_tenant(
-    store: &Store,
-    map: &ClusterMap,
-    tenant: TenantId,
-    needed: &Needed,
-) -> Result<(), BackupReadError> {
-    let folder = format!("{}/{tenant}", names::blobs(map.cluster));
-    let (mut removed, mut left) = (0, 0);
-    for name in store.names(&folder).await? {
-        let digest = Digest::parse(&name).ok();
-        if digest.is_some_and(|digest| needed.contains(&(tenant, digest))) {
-            left += 1;
-            continue;
-        }
-        store.remove(&format!("{folder}/{name}")).await?;
-        removed += 1;
-    }
-    if left == 0 {
-        store.remove_folder(&folder).await?;
-    }
-    if removed > 0 {
-        info!(%tenant, removed, "unused blobs of backups removed");
-    }
-    Ok(())
+    raft::failpoint::hit("prune-packs");
+    packs.store.remove_all(unused.keys().map(|&name| packs.path(name)).collect()).await?;
+    packs.store.remove_partial(&names::packs(packs.cluster)).await?;
+    Ok(earliest)
 }

@@ -1,96 +1,56 @@
-//! Reads a backup: finds it, and returns the state and the blobs of each group if they match the manifest.
+//! Reads a backup of any format: finds it, and returns the state and the blobs of each group if they match the manifest.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use base::root_key::{RootKeyError, RootKeys};
-use blobs::BLOB_BYTES_MAX;
-use bytes::Bytes;
-use encryption::{KeyId, Keyring};
-use futures::StreamExt as _;
+use base::root_key::RootKeys;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::jobs::Blob;
+use protocol::nodes::ClusterMap;
 use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId};
-use raft::backup::{BackupFileId, BackupKeys, FileError, State, StateReader, Summary};
+use raft::backup::{State, Summary};
 use raft::boxed;
-use tokio::sync::mpsc;
 
-use super::keys::KeyFile;
+use super::error::BackupReadError;
+use super::history::{self, Found, History, Stage};
+use super::journal::{self, EntryId};
+use super::keys::{self, KeyFile};
 use super::location::BackupLocation;
-use super::manifest::{self, Manifest, ManifestError};
-use super::names;
-use super::order::Order;
-use super::store::{Store, StoreError};
+use super::manifest::{self, Manifest};
+use super::packed::catalog::Catalog;
+use super::packed::pack::{Item, Packs};
+use super::store::Store;
+use super::{BlobSet, loose, names, packed};
 
-/// The content of [`names::check`] before and after the check.
-pub(super) const PENDING: &[u8] = b"pending\n";
-pub(super) const PASSED: &[u8] = b"passed\n";
-/// Pieces of a file that wait to be decoded.
-const CHUNKS_MAX: usize = 4;
-/// Maximum length of a list of blobs: sixteen million names.
-const LIST_BYTES_MAX: u64 = 2 << 30;
-
-/// Why a backup cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum BackupReadError {
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error("{name}: {cause}")]
-    Manifest { name: String, cause: ManifestError },
-    #[error("{name}: {cause}")]
-    File { name: String, cause: FileError },
-    /// The file is undamaged, but the manifest describes another one.
-    #[error("{name} does not match the manifest: {what}")]
-    Other { name: String, what: String },
-    #[error("{0}")]
-    None(String),
-    #[error("reading failed: {0}")]
-    Broken(String),
-    #[error("the keys of the backups: {0}")]
-    RootKey(RootKeyError),
-    /// Everything else is intact.
-    #[error("the backup lacks files of {0}")]
-    Models(String),
-}
-
-impl BackupReadError {
-    /// Whether the requested backup is missing or unusable; otherwise it could not be read.
-    #[must_use]
-    pub fn is_refusal(&self) -> bool {
-        match self {
-            Self::File { cause: FileError::Staging(_), .. } => false,
-            Self::Manifest { .. }
-            | Self::File { .. }
-            | Self::Other { .. }
-            | Self::None(_)
-            | Self::Models(_) => true,
-            Self::Store(error) => {
-                matches!(error, StoreError::Gone(_) | StoreError::TooLong { .. })
-            }
-            Self::RootKey(error) => matches!(error, RootKeyError::Refused(_)),
-            Self::Broken(_) => false,
-        }
-    }
-}
-
-/// Blobs: tenant, digest and length of each.
-pub type BlobSet = BTreeSet<(TenantId, Digest, u64)>;
-
-/// How far a backup has come.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
-    /// It has no manifest.
-    Begun,
-    /// Everything was written and read back, but it has not passed the check after pruning.
-    Written,
-    Complete,
-}
+/// Blobs without packs that are read at a time, and share a sync in a restore.
+const LOOSE_AT_ONCE: usize = 16;
 
 /// A backup that has a manifest.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct BackupReader {
-    store: Store,
+    pub(super) packs: Packs,
     manifest: Manifest,
-    keys: BackupKeys,
+    /// Empty in a backup without packs.
+    pub(super) catalog: Catalog,
+    progress: Progress,
+}
+
+/// Counts the bytes of [`Manifest::bytes`] that are done. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub struct Progress(Arc<AtomicU64>);
+
+impl Progress {
+    pub fn add(&self, bytes: u64) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl BackupReader {
@@ -110,15 +70,13 @@ impl BackupReader {
             if cluster.is_some_and(|cluster| cluster != id) {
                 continue;
             }
-            for made in Order::default().backups(&store, id).await? {
-                if backup.is_some_and(|backup| backup != made) {
-                    continue;
-                }
-                let stage = stage(&store, id, made).await?;
-                if stage != Stage::Begun {
-                    found.push((stage, made, id));
-                }
-            }
+            let all = match backup {
+                Some(backup) => vec![Found::read(&store, id, backup).await?],
+                None => History::default().backups(&store, id).await?,
+            };
+            found.extend(
+                all.iter().filter(|it| it.stage != Stage::Begun).map(|it| (it.stage, it.id, id)),
+            );
         }
         let clusters: BTreeSet<ClusterId> = found.iter().map(|&(.., cluster)| cluster).collect();
         if clusters.len() > 1 {
@@ -137,15 +95,7 @@ impl BackupReader {
                 "{location} has no complete {what}; backups are in its folders named clu_…"
             )));
         };
-        let manifest = manifest(&store, id, made).await?;
-        let file = KeyFile::read(&store, id, root).await?;
-        if manifest.format > manifest::PLAIN_FORMAT && !file.exists() {
-            let folder = names::keys(id);
-            return Err(BackupReadError::None(format!(
-                "{location} lacks {folder}, the keys of the backup"
-            )));
-        }
-        Ok(Self { store, manifest, keys: file.keys })
+        Self::open(&store, id, made, root).await
     }
 
     /// Opens the part of a region in this backup, from the location of that region.
@@ -158,29 +108,53 @@ impl BackupReader {
     ) -> Result<Self, BackupReadError> {
         let Manifest { cluster, backup, .. } = self.manifest;
         let store = Store::open(location).await?.of_region(&part.region);
-        if stage(&store, cluster, backup).await? == Stage::Begun {
+        if Found::read(&store, cluster, backup).await?.stage == Stage::Begun {
             let region = &part.region;
             return Err(BackupReadError::None(format!(
                 "{location} lacks the part of region {region} in {backup}"
             )));
         }
-        let manifest = manifest(&store, cluster, backup).await?;
-        if manifest.seal().ok().map(Digest::of) != Some(part.sha256) {
+        let opened = Self::open(&store, cluster, backup, root).await?;
+        if opened.manifest.seal().ok().map(Digest::of) != Some(part.sha256) {
             let name = format!("the part of region {}", part.region);
             return Err(BackupReadError::Other { name, what: "its SHA-256 differs".to_owned() });
         }
-        let keys = KeyFile::read(&store, cluster, root).await?.keys;
-        Ok(Self { store, manifest, keys })
+        Ok(Self { progress: self.progress.clone(), ..opened })
     }
 
-    pub(super) fn new(store: Store, manifest: Manifest, keys: BackupKeys) -> Self {
-        Self { store, manifest, keys }
+    pub(super) async fn open(
+        store: &Store,
+        cluster: ClusterId,
+        backup: BackupId,
+        root: &RootKeys,
+    ) -> Result<Self, BackupReadError> {
+        let manifest = history::manifest(store, cluster, backup).await?;
+        let file = KeyFile::read(store, cluster, root).await?;
+        if manifest.format > manifest::PLAIN_FORMAT && !file.exists() {
+            let why = format!(
+                "{} lacks {}, the keys of the backup",
+                store.location,
+                names::keys(cluster)
+            );
+            return Err(BackupReadError::None(why));
+        }
+        let packs = file.packs();
+        let catalog = match manifest.packed {
+            Some(packed) => Catalog::read(&packs, backup, packed.catalog).await?,
+            None => Catalog::default(),
+        };
+        Ok(Self { packs, manifest, catalog, progress: Progress::default() })
     }
 
-    /// The manifest of the backup.
     #[must_use]
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
+    }
+
+    /// It includes the parts that were opened from this backup.
+    #[must_use]
+    pub fn progress(&self) -> &Progress {
+        &self.progress
     }
 
     /// Reads the state of a group and compares it with the manifest. Its rows go to a temporary file in `staging`,
@@ -191,171 +165,87 @@ impl BackupReader {
         group: &manifest::Group,
         staging: &Path,
     ) -> Result<State, BackupReadError> {
-        let label = self.label(group);
-        let state = read_state(&self.store, &self.keys, label, staging).await?;
-        let found = state.summary();
-        // The SHA-256 still covers the whole file if a tenant was erased.
+        let label = self.manifest.label(group);
+        let (state, found) = if let Some(packed) = self.catalog.groups.get(&group.group) {
+            let state =
+                packed::read::state(&self.packs, packed, label, staging, &self.progress).await?;
+            let found = Summary { digest: state.machine().digest_of_totals(), ..state.summary() };
+            (state, found)
+        } else {
+            let state = loose::read::state(&self.packs, label, staging).await?;
+            self.progress.add(group.bytes);
+            let found = state.summary();
+            (state, found)
+        };
+        // The SHA-256 still covers all rows if a tenant was erased.
         let digest = if state.is_whole() { group.digest } else { found.digest };
         let wanted = Summary { digest, ..group.summary() };
         if found != wanted {
             let what = format!("{found:?} instead of {wanted:?}");
-            return Err(BackupReadError::Other { name: self.name_of(group), what });
+            return Err(BackupReadError::Other { name: names::group(label), what });
         }
+        state.map().map(|map| self.check_map(map)).transpose()?;
         Ok(state)
     }
 
-    /// The blobs that the state of a group references, without those of erased tenants.
+    /// Batches of checked blobs, which have all `wanted` ones that the backup has.
+    pub(super) async fn blobs(
+        &self,
+        group: &manifest::Group,
+        wanted: &BlobSet,
+    ) -> Result<BoxStream<'_, Result<Vec<Item>, BackupReadError>>, BackupReadError> {
+        let packs = &self.packs;
+        if let Some(packed) = self.catalog.groups.get(&group.group) {
+            let chosen = packed::read::packs_with(packs, packed, wanted).await;
+            return Ok(packed::read::read_all(packs, chosen).map_ok(|(_, items)| items).boxed());
+        }
+        let listed = loose::read::list(packs, self.manifest.label(group), group).await?;
+        let read = move |(tenant, digest, bytes)| async move {
+            let (content, _) = loose::read::blob(packs, tenant, Blob::plain(digest, bytes)).await?;
+            Ok((tenant, digest, content))
+        };
+        let reads = stream::iter(&listed & wanted).map(read).buffer_unordered(LOOSE_AT_ONCE);
+        // A damaged part of a model must not cost the others.
+        let batch = if GroupId(group.group).is_meta() { 1 } else { LOOSE_AT_ONCE };
+        Ok(reads.chunks(batch).map(|batch| batch.into_iter().collect()).boxed())
+    }
+
+    /// The entries of the journal in this location, in order. The backup may have some of their changes.
     #[boxed]
-    pub async fn blobs(&self, group: &manifest::Group) -> Result<BlobSet, BackupReadError> {
-        let name = self.list_of(group);
-        let text = self.store.get(&name, LIST_BYTES_MAX).await?;
-        let other =
-            |what: &str| BackupReadError::Other { name: name.clone(), what: what.to_owned() };
-        if Digest::of(&text) != group.blobs.sha256 {
-            return Err(other("its SHA-256 differs"));
-        }
-        let mut listed = read_list(&text).ok_or_else(|| other("it is not a list of blobs"))?;
-        let bytes: u64 = listed.iter().map(|(_, _, bytes)| bytes).sum();
-        if (listed.len() as u64, bytes) != (group.blobs.count, group.blobs.bytes) {
-            return Err(other("its length differs"));
-        }
-        listed.retain(|&(tenant, ..)| !self.keys.is_erased(tenant));
-        Ok(listed)
+    pub async fn journal(&self) -> Result<Vec<EntryId>, BackupReadError> {
+        let mut ids = journal::list(&self.packs).await?;
+        ids.retain(|id| !self.is_left_out(id.tenant));
+        Ok(ids)
     }
 
-    /// Reads a blob and checks its digest.
     #[boxed]
-    pub async fn blob(&self, tenant: TenantId, blob: Blob) -> Result<Bytes, BackupReadError> {
-        let read = read_blob(&self.store, &self.keys, self.manifest.cluster, tenant, blob).await;
-        read.map(|(content, _)| content)
+    pub async fn entries(
+        &self,
+        ids: Vec<EntryId>,
+    ) -> Result<Vec<(EntryId, Vec<u8>)>, BackupReadError> {
+        journal::read(&self.packs, ids).await
     }
 
-    fn label(&self, group: &manifest::Group) -> BackupFileId {
-        let Manifest { cluster, backup, .. } = self.manifest;
-        BackupFileId { cluster, backup, group: GroupId(group.group) }
+    /// The tenants that the cluster has deleted at any time.
+    #[boxed]
+    pub async fn deleted_tenants(&self) -> Result<BTreeSet<TenantId>, BackupReadError> {
+        let (_, erased) = self.packs.keys.changes();
+        Ok(journal::deleted(&self.packs).await?.into_iter().chain(erased).collect())
     }
 
-    pub(super) fn name_of(&self, group: &manifest::Group) -> String {
-        names::group(self.label(group))
+    /// The tenants that have keys in this location.
+    #[must_use]
+    pub fn tenants(&self) -> Vec<TenantId> {
+        self.packs.keys.tenants()
     }
 
-    pub(super) fn list_of(&self, group: &manifest::Group) -> String {
-        names::list(self.label(group))
+    /// Makes this reader treat tenants as erased. The location stays as it is.
+    pub fn leave_out(&self, map: &ClusterMap, tenants: &[TenantId]) {
+        keys::forget(&self.packs.keys, map, tenants);
     }
-}
 
-/// Backups of a cluster, complete or not, by their ids.
-pub(super) async fn backups(
-    store: &Store,
-    cluster: ClusterId,
-) -> Result<Vec<BackupId>, StoreError> {
-    let folders = store.folders(&cluster.to_string()).await?;
-    Ok(folders.iter().filter_map(|folder| BackupId::parse(folder).ok()).collect())
-}
-
-pub(super) async fn stage(
-    store: &Store,
-    cluster: ClusterId,
-    backup: BackupId,
-) -> Result<Stage, StoreError> {
-    // Not `size`: a bucket names the cause of a refusal only in a body, which the answer to `HEAD` lacks.
-    match store.read(&names::manifest(cluster, backup)).await {
-        Ok(_) => {}
-        Err(StoreError::Gone(_)) => return Ok(Stage::Begun),
-        Err(error) => return Err(error),
+    #[must_use]
+    pub fn is_left_out(&self, tenant: TenantId) -> bool {
+        self.packs.keys.is_erased(tenant)
     }
-    match store.get(&names::check(cluster, backup), PASSED.len() as u64).await {
-        Ok(check) if check == PASSED => Ok(Stage::Complete),
-        Ok(_) | Err(StoreError::TooLong { .. }) => Ok(Stage::Written),
-        // An earlier release made it.
-        Err(StoreError::Gone(_)) => Ok(Stage::Complete),
-        Err(error) => Err(error),
-    }
-}
-
-/// Reads a manifest, and checks that it is the one of this backup.
-pub(super) async fn manifest(
-    store: &Store,
-    cluster: ClusterId,
-    backup: BackupId,
-) -> Result<Manifest, BackupReadError> {
-    let name = names::manifest(cluster, backup);
-    let bytes = store.get(&name, manifest::BYTES_MAX).await?;
-    let manifest = match Manifest::open(&bytes) {
-        Ok(manifest) => manifest,
-        Err(cause) => return Err(BackupReadError::Manifest { name, cause }),
-    };
-    if (manifest.cluster, manifest.backup) != (cluster, backup) {
-        let what = format!("it belongs to {} of {}", manifest.backup, manifest.cluster);
-        return Err(BackupReadError::Other { name, what });
-    }
-    Ok(manifest)
-}
-
-/// Reads the state of a group into a temporary file in `dir`.
-pub(super) async fn read_state(
-    store: &Store,
-    keys: &BackupKeys,
-    label: BackupFileId,
-    dir: &Path,
-) -> Result<State, BackupReadError> {
-    let name = names::group(label);
-    let mut pieces = store.read(&name).await?;
-    let (send, mut taken) = mpsc::channel::<Bytes>(CHUNKS_MAX);
-    let mut reading = StateReader::new(label, dir, keys.clone());
-    let reading = tokio::task::spawn_blocking(move || {
-        while let Some(piece) = taken.blocking_recv() {
-            reading.take(&piece)?;
-        }
-        reading.finish()
-    });
-    while let Some(piece) = pieces.next().await {
-        // The decoder stopped because of an error, which it returns below.
-        if send.send(piece?).await.is_err() {
-            break;
-        }
-    }
-    drop(send);
-    let read = reading.await.map_err(|error| BackupReadError::Broken(error.to_string()))?;
-    read.map_err(|cause| BackupReadError::File { name, cause })
-}
-
-/// The content of a blob, and its key if it is encrypted.
-pub(super) async fn read_blob(
-    store: &Store,
-    keys: &BackupKeys,
-    cluster: ClusterId,
-    tenant: TenantId,
-    blob: Blob,
-) -> Result<(Bytes, Option<KeyId>), BackupReadError> {
-    let name = names::blob(cluster, tenant, blob.digest);
-    let stored = store.get(&name, (BLOB_BYTES_MAX + Keyring::OVERHEAD) as u64).await?;
-    // The hash decides about a blob that does not decrypt: an earlier release may have written it.
-    let (content, key) = match keys.decrypt(tenant, &blob.digest.0, &stored) {
-        Ok(content) => (content.into(), Keyring::key_of(&stored)),
-        Err(_) => (stored, None),
-    };
-    let sound = content.len() as u64 == blob.bytes && Digest::blake3(&content) == blob.digest;
-    if !sound {
-        let cause = FileError::Damaged("its content belongs to another blob".to_owned());
-        return Err(BackupReadError::File { name, cause });
-    }
-    Ok((content, key))
-}
-
-/// Writes one line for each blob: tenant, digest, bytes.
-pub(super) fn write_list(named: &BlobSet) -> Vec<u8> {
-    let lines = named.iter().map(|(tenant, digest, bytes)| format!("{tenant} {digest} {bytes}\n"));
-    lines.collect::<String>().into_bytes()
-}
-
-pub(super) fn read_list(text: &[u8]) -> Option<BlobSet> {
-    let mut named = BlobSet::new();
-    for line in std::str::from_utf8(text).ok()?.lines() {
-        let mut words = line.split(' ');
-        let tenant = TenantId::parse(words.next()?).ok()?;
-        let digest = Digest::parse(words.next()?).ok()?;
-        named.insert((tenant, digest, words.next()?.parse().ok()?));
-    }
-    Some(named)
 }

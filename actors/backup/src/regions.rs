@@ -18,10 +18,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
+use super::error::RunError;
 use super::keys::KeyFile;
-use super::run::{self, RunError, Scope};
+use super::run::{self, Scope};
 use super::store::Store;
-use super::{BackupError, Backups, Inner, leftovers, manifest, prune};
+use super::{BackupError, Backups, Inner, leftovers, manifest};
 
 /// Envelope kind: a [`Request`], answered with a [`Reply`].
 pub(crate) const KIND_BACKUP_PART: u16 = 28;
@@ -121,7 +122,7 @@ pub(super) async fn rotate_all(
 /// Deletes the parts of pruned backups once the `newest` backup is complete. After a failure, the next one tries again.
 pub(super) async fn prune_all(inner: &Arc<Inner>, main: &Store, newest: BackupId) {
     let Some(map) = inner.router.map().filter(|map| map.has_regions()) else { return };
-    let retained = match prune::complete(main, map.cluster).await {
+    let retained = match inner.complete(main, map.cluster).await {
         Ok(retained) => retained,
         Err(why) => return warn!(%why, "old parts of backups not removed"),
     };
@@ -241,7 +242,10 @@ fn begin(inner: &Arc<Inner>, region: Name, backup: BackupId, retained: Vec<Backu
 async fn supervise(inner: Arc<Inner>, region: Name, backup: BackupId, retained: Vec<BackupId>) {
     let made = tokio::select! {
         made = Box::pin(make(&inner, &region, backup, retained)) => made,
-        () = inner.parts.abandoned(&region) => Err("the leader has stopped asking for it".to_owned()),
+        // The next leader may ask for the same part, which then begins again.
+        () = inner.parts.abandoned(&region) => {
+            return inner.parts.all().retain(|name, it| *name != region || it.backup != backup);
+        }
     };
     if let Some(running) = inner.parts.all().get_mut(&region).filter(|it| it.backup == backup) {
         running.reply = made.map(Some);
@@ -258,9 +262,11 @@ async fn make(
     let map = inner.router.map().ok_or_else(|| RunError::NoMap.to_string())?;
     let store = store_of(inner, region).await?;
     let scope = Scope::Region { region: region.clone(), retained };
-    let manifest = Box::pin(run::run(inner, &store, &map, backup, scope))
-        .await
-        .map_err(|error| format!("{}: {error}", store.location))?;
+    let failed = |error| format!("{}: {error}", store.location);
+    let manifest = match run::begin(&store, &map, backup).await.map_err(failed)? {
+        Some(complete) => complete,
+        None => Box::pin(run::run(inner, &store, &map, backup, scope)).await.map_err(failed)?,
+    };
     let part = manifest::Part {
         region: region.to_string(),
         node: manifest.node,
@@ -274,7 +280,5 @@ async fn make(
 }
 
 async fn store_of(inner: &Inner, region: &Name) -> Result<Store, String> {
-    let location = inner.settings.region_to.as_ref().or(inner.settings.to.as_ref());
-    let location = location.ok_or_else(|| BackupError::NoLocation.to_string())?;
-    Ok(Store::open(location).await.map_err(|error| error.to_string())?.of_region(region.as_str()))
+    inner.store_of(region).await.map_err(|error| error.to_string())
 }

@@ -12,8 +12,9 @@ use raft::faults::{self, FaultKind};
 use tokio::time::MissedTickBehavior;
 use tracing::warn;
 
+use super::error::BackupReadError;
+use super::history::{Found, Stage};
 use super::keys::KeyFile;
-use super::reader::{self, BackupReadError, Stage};
 use super::{
     BackupError, BackupLocation, Backups, LeaderRequest, LeaderResponse, began_ms, new_id,
 };
@@ -24,7 +25,7 @@ const CHECKS_PER_INTERVAL: u32 = 10;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// A backup that is dated further ahead was made by a wrong clock, and does not delay the next one.
-const AHEAD_MAX_MS: u64 = 60_000;
+pub(super) const AHEAD_MAX_MS: u64 = 60_000;
 /// Intervals of the check of the location. Each request to a bucket costs money.
 const DIRECTORY_INTERVAL: Duration = Duration::from_secs(10);
 const BUCKET_INTERVAL: Duration = Duration::from_secs(45);
@@ -42,6 +43,7 @@ impl Backups {
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             looks.tick().await;
+            self.take_over().await;
             if !self.leads() || self.inner.running().is_some() {
                 continue;
             }
@@ -131,9 +133,8 @@ impl Backups {
         }
         let store = self.store().await?;
         let cluster = self.cluster()?;
-        let backups = self.inner.order.lock().await.backups(&store, cluster).await?;
-        for backup in backups.into_iter().rev() {
-            if reader::stage(&store, cluster, backup).await? == Stage::Complete {
+        for backup in self.inner.complete(&store, cluster).await?.into_iter().rev() {
+            if Found::read(&store, cluster, backup).await?.stage == Stage::Complete {
                 metrics().backup.seen(began_ms(backup));
                 return Ok(Some(backup));
             }

@@ -4,39 +4,34 @@
 //! contains a secret.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use base::cause::plain;
 use base::credentials::CredentialsError;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::AmazonS3;
 use object_store::buffered::BufWriter;
-use object_store::client::HttpClient;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{
-    BackoffConfig, ObjectStore, ObjectStoreExt as _, RetryConfig, StaticCredentialProvider,
-};
+use object_store::{ObjectStore, ObjectStoreExt as _};
 use tokio::io::AsyncWriteExt as _;
 use tracing::debug;
 
-use super::https::{self, S3ClientError, S3RequestError};
-use super::location::{BackupLocation, Bucket};
+use super::https::{S3ClientError, S3RequestError};
+use super::location::BackupLocation;
+
+mod bucket;
 
 /// Part size of longer objects. A bucket takes ten thousand parts per object.
 const PART_BYTES: usize = 8 << 20;
 /// Parts that are uploaded in parallel, while one more is filled.
 const PARTS_MAX: usize = 2;
-/// Retries after a temporary failure, with growing pauses.
-const RETRIES_MAX: usize = 4;
-const PAUSE_MIN: Duration =
-    if cfg!(test) { Duration::from_millis(1) } else { Duration::from_millis(200) };
-const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Objects that are deleted in parallel.
-const REMOVALS_MAX: usize = 8;
+/// Requests without much content that are made at a time.
+pub(super) const SMALL_AT_ONCE: usize = 32;
+/// A partly written file that has not changed for this long has lost its writer.
+const PARTIAL_AGE: std::time::Duration = std::time::Duration::from_secs(3_600);
 
 /// Why a storage operation failed. The text names the object and never contains a secret.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +63,7 @@ pub(super) struct Store {
     pub(super) service: Option<AmazonS3>,
     pub(super) location: BackupLocation,
     /// The folder of the location that this store is limited to, with a slash at its end; or empty.
-    folder: String,
+    pub(super) folder: String,
 }
 
 impl Store {
@@ -84,7 +79,7 @@ impl Store {
             BackupLocation::Bucket(bucket) => {
                 let (location, bucket) = (location.clone(), Arc::clone(bucket));
                 // Blocks on the credentials file and, once, on the root certificates.
-                let opened = tokio::task::spawn_blocking(move || open_bucket(&location, &bucket));
+                let opened = tokio::task::spawn_blocking(move || bucket::open(&location, &bucket));
                 opened.await.map_err(|error| StoreError::Io {
                     name: "credentials".to_owned(),
                     cause: std::io::Error::other(error),
@@ -135,6 +130,12 @@ impl Store {
         got.bytes().await.map_err(|cause| self.error(name, cause))
     }
 
+    /// The first bytes of an object.
+    pub(super) async fn start_of(&self, name: &str, bytes: u64) -> Result<Bytes, StoreError> {
+        let got = self.objects.get_range(&Path::from(name), 0..bytes).await;
+        got.map_err(|cause| self.error(name, cause))
+    }
+
     /// Names of the folders directly in a folder, sorted.
     pub(super) async fn folders(&self, under: &str) -> Result<Vec<String>, StoreError> {
         let listed = self.objects.list_with_delimiter(Some(&Path::from(under))).await;
@@ -147,10 +148,38 @@ impl Store {
 
     /// Names of the objects directly in a folder.
     pub(super) async fn names(&self, under: &str) -> Result<Vec<String>, StoreError> {
+        Ok(self.sizes(under).await?.into_iter().map(|(name, _)| name).collect())
+    }
+
+    /// The same with their sizes.
+    pub(super) async fn sizes(&self, under: &str) -> Result<Vec<(String, u64)>, StoreError> {
         let listed = self.objects.list_with_delimiter(Some(&Path::from(under))).await;
-        let listed = listed.map_err(|cause| self.error(under, cause))?;
-        let last = |found: &object_store::ObjectMeta| found.location.filename().map(str::to_owned);
-        Ok(listed.objects.iter().filter_map(last).collect())
+        let listed = listed.map_err(|cause| self.error(under, cause))?.objects.into_iter();
+        Ok(listed.filter_map(|it| Some((it.location.filename()?.to_owned(), it.size))).collect())
+    }
+
+    pub(super) async fn remove_all(&self, names: Vec<String>) -> Result<(), StoreError> {
+        let removals =
+            futures::stream::iter(names).map(|name| async move { self.remove(&name).await });
+        removals.buffer_unordered(SMALL_AT_ONCE).try_collect().await
+    }
+
+    /// Deletes the files that killed nodes have left in a directory. They are called `NAME#1`, and no listing has them.
+    pub(super) async fn remove_partial(&self, folder: &str) -> Result<(), StoreError> {
+        let BackupLocation::Directory(dir) = &self.location else { return Ok(()) };
+        let failed = |cause| StoreError::Io { name: folder.to_owned(), cause };
+        let Ok(mut files) = tokio::fs::read_dir(dir.join(&self.folder).join(folder)).await else {
+            return Ok(());
+        };
+        while let Some(file) = files.next_entry().await.map_err(failed)? {
+            if file.file_name().to_string_lossy().contains('#')
+                && let Ok(changed) = file.metadata().await.and_then(|it| it.modified())
+                && changed.elapsed().is_ok_and(|age| age > PARTIAL_AGE)
+            {
+                tokio::fs::remove_file(file.path()).await.map_err(failed)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn remove(&self, name: &str) -> Result<(), StoreError> {
@@ -178,7 +207,7 @@ impl Store {
         let listed = listed.map_err(|cause| self.error(folder, cause));
         let remove =
             async |found: object_store::ObjectMeta| self.remove(found.location.as_ref()).await;
-        listed.try_for_each_concurrent(REMOVALS_MAX, remove).await
+        listed.try_for_each_concurrent(SMALL_AT_ONCE, remove).await
     }
 
     pub(super) fn error(&self, name: &str, cause: object_store::Error) -> StoreError {
@@ -207,58 +236,6 @@ fn fault_in(error: &(dyn std::error::Error + 'static)) -> Option<S3RequestError>
         at = error.source();
     }
     None
-}
-
-fn open_bucket(
-    location: &BackupLocation,
-    bucket: &Bucket,
-) -> Result<(Arc<dyn ObjectStore>, Option<AmazonS3>), StoreError> {
-    let of_client = |cause| StoreError::Client { location: location.to_string(), cause };
-    let client = match bucket.client.get() {
-        Some(client) => client.clone(),
-        None => {
-            let tls = bucket.endpoint.as_ref().is_none_or(|endpoint| endpoint.tls);
-            let new = https::client(tls, bucket.timeout).map_err(of_client)?;
-            bucket.client.get_or_init(|| new).clone()
-        }
-    };
-    let keys = bucket.credentials.read();
-    let keys =
-        keys.map_err(|cause| StoreError::Credentials { location: location.to_string(), cause })?;
-    let credentials = StaticCredentialProvider::new(keys.into_credential());
-    let missing = |cause| StoreError::Missing { location: location.to_string(), cause };
-    let service = s3(bucket, client, credentials).map_err(missing)?;
-    if bucket.prefix.is_empty() {
-        return Ok((Arc::new(service.clone()), Some(service)));
-    }
-    Ok((Arc::new(PrefixStore::new(service.clone(), bucket.prefix.as_str())), Some(service)))
-}
-
-fn s3(
-    bucket: &Bucket,
-    client: HttpClient,
-    credentials: StaticCredentialProvider<object_store::aws::AwsCredential>,
-) -> object_store::Result<AmazonS3> {
-    let retries = RetryConfig {
-        backoff: BackoffConfig { init_backoff: PAUSE_MIN, max_backoff: PAUSE_MAX, base: 2.0 },
-        max_retries: RETRIES_MAX,
-        retry_timeout: 2 * bucket.timeout,
-    };
-    let mut builder = AmazonS3Builder::new()
-        .with_bucket_name(&bucket.name)
-        .with_region(&bucket.region)
-        .with_virtual_hosted_style_request(!bucket.path_style)
-        // Some S3-compatible services do not support bulk deletion.
-        .with_disable_bulk_delete(true)
-        .with_credentials(Arc::new(credentials))
-        .with_retry(retries)
-        .with_http_connector(https::Given(client));
-    if let Some(endpoint) = &bucket.endpoint {
-        let in_host = Some(bucket.name.as_str()).filter(|_| !bucket.path_style);
-        // Parsing the location has already rejected plain HTTP where it is not allowed.
-        builder = builder.with_endpoint(endpoint.url(in_host)).with_allow_http(!endpoint.tls);
-    }
-    builder.build()
 }
 
 /// Writes one object, see [`Store::writer`]. Dropping it before [`Self::end`] leaves no object.

@@ -308,9 +308,15 @@ impl OfflineBlobs {
         Disk::open_on(dir, raft::space::Space::default(), keys).map(Self)
     }
 
-    /// Stores content under its digest `name`; it is durable on return.
+    #[must_use]
+    pub fn has(&self, tenant: TenantId, digest: Digest) -> bool {
+        self.0.has(tenant, digest)
+    }
+
+    /// Stores contents under their digests; they are durable on return.
     #[boxed]
-    pub async fn put(&self, tenant: TenantId, name: Digest, content: Bytes) -> io::Result<()> {
-        self.0.write(tenant, name, content).await
+    pub async fn put(&self, blobs: Vec<(TenantId, Digest, Bytes)>) -> io::Result<()> {
+        let new = |(tenant, digest, content)| NewBlob { tenant, digest, content };
+        self.0.write_all(&Vec::from_iter(blobs.into_iter().map(new))).await
     }
 }

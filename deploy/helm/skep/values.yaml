@@ -28,9 +28,9 @@ backup:
   location: ""
   # In place of a bucket: an existing claim with ReadWriteMany. It is mounted at /backups.
   claimName: ""
-  # Every five minutes, for a week.
+  # Every five minutes, for three days.
   intervalSeconds: 300
-  retained: 2016
+  retained: 864
 
 # Roles of AWS, such as {source: web-identity, arn: ARN}. The other sources are container and instance.
 roles:

@@ -15,7 +15,7 @@ use crate::terms::{LimitFlags, word, words};
 mod archive;
 mod config;
 mod flag;
-mod portability;
+pub mod portability;
 
 const PAGE: u32 = 1_000;
 const HEADER: [&str; 5] = ["TENANT", "NAME", "PLAN", "STATUS", "CREATED"];

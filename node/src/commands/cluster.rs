@@ -11,7 +11,7 @@ pub(super) enum Command {
     Online(cli::cluster::Command),
     #[command(flatten)]
     Regions(regions::Command),
-    /// Restore a backup into the data directory of the first node of a new cluster. Offline.
+    /// Restore a backup into the data directory of the first node of a new cluster, or one tenant from it.
     Restore(restore::Args),
     /// Recover shards that have lost most of their replicas for good, on stopped nodes. Offline.
     Recover(recover::Args),
@@ -23,7 +23,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
     match command {
         Command::Online(command) => cli::cluster::run(command, context).await,
         Command::Regions(command) => regions::run(command, context).await,
-        Command::Restore(args) => restore::run(args, context.output).await,
+        Command::Restore(args) => Box::pin(restore::run(args, context)).await,
         Command::Recover(args) => recover::run(args, context.output).await,
         Command::Readmit(args) => readmit::run(args, context.output).await,
     }

@@ -43,6 +43,8 @@ const BESIDE_REQUESTS: Duration = Duration::from_secs(3);
 const REMOVAL_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause between two attempts to read the secrets of the settings.
 const SECRET_RETRY: Duration = Duration::from_secs(1);
+/// An erasure also waits for the backup location, whose outage must not keep a restored cluster down.
+const ERASURES_WAIT: Duration = Duration::from_secs(120);
 
 /// The longest file with a join token.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
@@ -266,8 +268,9 @@ fn failure(error: BootError) -> Failure {
     Failure::new(exit, format!("{prefix}{error}"))
 }
 
-async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failure> {
-    let boot::Node { config, system, backups, transport, http: listener, .. } = &node;
+/// The state that the features of a node share, and the TLS of its client port.
+pub(super) fn app_of(node: &boot::Node, data: &Path) -> Result<(App, Option<Tls>), Failure> {
+    let boot::Node { config, system, backups, transport, .. } = node;
     let monitor = Monitor::start(data);
     let metrics = metrics_of(system, transport, monitor.clone());
     let metrics = metrics.map_err(|error| Failure::failed(error.to_string()))?;
@@ -282,21 +285,40 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         auditor: Some(auditor),
         front_door: Arc::new(front_door::of(config)),
     };
-    let restart = RestartSignal::default();
-    let stop = CancellationToken::new();
     let features = features::all().into_state(config, data);
     let mut features = features.map_err(|why| Failure::new(Exit::Usage, why))?;
     features.insert(Arc::new(monitor));
     let app = App::from(Parts {
         system: system.clone(),
         backups: backups.clone(),
-        http_state: http_state.clone(),
+        http_state,
         transport: transport.clone(),
-        restart: restart.clone(),
-        streams: Streams::until(stop.clone()),
+        restart: RestartSignal::default(),
+        streams: Streams::until(CancellationToken::new()),
         features,
     });
+    Ok((app, tls))
+}
+
+/// The first node of a restored cluster completes the erasures that the restore has repeated, before it serves.
+async fn complete_restore(app: &App) {
+    let is_alone = app.map().is_ok_and(|map| map.nodes.len() == 1);
+    if is_alone
+        && app.system.host.active_since().is_none()
+        && tokio::time::timeout(ERASURES_WAIT, protection::await_erasures(app)).await.is_err()
+    {
+        warn!("serving while erasures of the restored cluster still run");
+    }
+}
+
+async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failure> {
+    let boot::Node { config, system, transport, http: listener, .. } = &node;
+    let (app, tls) = app_of(&node, data)?;
+    let http_state = app.http_state.clone();
+    let restart = app.restart.clone();
+    let stop = app.streams.stop.clone();
     let background = features::all().run(&app);
+    complete_restore(&app).await;
     let router = routes::routes(app.clone(), config.http.console)
         .map_err(|error| Failure::failed(error.to_string()))?;
     let router = regions::relaying(router, app, &node.relayed);

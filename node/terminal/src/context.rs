@@ -123,6 +123,13 @@ impl Context {
         Self { caller: Caller::Operator, ..self.clone() }
     }
 
+    /// The context of an operator who names this tenant.
+    pub fn for_tenant(&self, tenant: &str) -> Self {
+        let mut context = self.for_operator();
+        context.global.tenant = Some(tenant.to_owned());
+        context
+    }
+
     /// Whether the caller has named nodes to talk to.
     pub fn names_nodes(&self) -> bool {
         !self.global.node.is_empty()

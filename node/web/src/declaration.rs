@@ -13,6 +13,7 @@ use protocol::records::Collection;
 
 use crate::app::App;
 use crate::collections::{Collections, Declared, Erase, Export};
+use crate::journal::{Journaled, Kinds};
 use crate::operations::Operations;
 use crate::sweep::Sweeper;
 use crate::timers::{self, TimerQueue};
@@ -27,6 +28,7 @@ type Task = fn(App) -> BoxFuture<'static, ()>;
 pub struct Declaration {
     operations: Vec<fn() -> Operations>,
     collections: Collections,
+    journaled: Kinds,
     timers: Vec<TimerQueue>,
     tasks: Vec<(&'static str, Task)>,
     workloads: Vec<(JobType, &'static dyn Workload)>,
@@ -52,6 +54,13 @@ impl Declaration {
     #[must_use]
     pub fn retention(mut self, sweep: Sweeper) -> Self {
         self.collections.retentions.push(sweep);
+        self
+    }
+
+    /// Adds a kind of change that a restore repeats.
+    #[must_use]
+    pub fn journaled<J: Journaled>(mut self) -> Self {
+        self.journaled.0.insert(J::KIND, |value, restored| J::deserialize(value)?.repeat(restored));
         self
     }
 
@@ -86,6 +95,7 @@ impl Declaration {
         self.operations.extend(other.operations);
         self.collections.declared.extend(other.collections.declared);
         self.collections.retentions.extend(other.collections.retentions);
+        self.journaled.0.extend(other.journaled.0);
         self.timers.extend(other.timers);
         self.tasks.extend(other.tasks);
         self.workloads.extend(other.workloads);
@@ -101,6 +111,11 @@ impl Declaration {
     #[must_use]
     pub fn collections(&self) -> &Collections {
         &self.collections
+    }
+
+    #[must_use]
+    pub fn into_journaled(self) -> Kinds {
+        self.journaled
     }
 
     #[must_use]

@@ -26,6 +26,7 @@ pub mod headers;
 pub mod health;
 pub mod history;
 pub mod idempotency;
+pub mod journal;
 pub mod json;
 pub mod limit_headers;
 pub mod memory;
@@ -54,6 +55,8 @@ pub use raft::boxed;
 #[must_use]
 pub fn declaration() -> Declaration {
     Declaration::of(|| health::operations().merge(docs::operations()))
+        .collection::<journal::Entry>(Export::Never, Erase::Kept)
+        .timer(journal::TIMERS)
         .collection::<replies::KeptReply>(Export::Never, Erase::With(|it| replies::sweep(it)))
         .collection::<domains::Claims>(Export::Never, Erase::NoPersonalData)
 }

@@ -89,7 +89,7 @@ pub struct BackupGroup {
     pub digest: String,
     pub rows: u64,
     pub bytes: u64,
-    /// SHA-256 of the file.
+    /// SHA-256 of the list of its chunks, or of its file in a backup without packs.
     pub sha256: String,
     pub blobs: u64,
     pub blob_bytes: u64,

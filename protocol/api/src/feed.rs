@@ -13,7 +13,7 @@ use crate::records::Versioned;
 /// An event of a tenant.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct FeedEvent {
-    /// Counts the events of the tenant from 1, alike on every node.
+    /// Counts the events of the tenant from 1, alike on every node. It jumps ahead after a restore.
     pub seq: u64,
     /// Such as `document.created`.
     #[serde(rename = "type")]

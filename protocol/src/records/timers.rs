@@ -65,6 +65,7 @@ pub enum Queue {
     MeterExports,
     Runs,
     Ocr,
+    Journal,
 }
 
 impl Queue {

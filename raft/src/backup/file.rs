@@ -5,31 +5,26 @@
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use encryption::Keyring;
+use protocol::Digest;
 use protocol::codec::{self, CodecError, FRAME_BYTES_MAX};
 use protocol::hash::Sha256;
-use protocol::nodes::ClusterMap;
-use protocol::{Digest, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use super::parts::{Frames, Part};
-use super::{BackupFileId, BackupKeys, Summary};
+use super::{BackupFileId, BackupKeys, Head, Row, State, StateBuilder};
 use crate::boxed;
-use crate::checkpoint::staging::StagingFile;
-use crate::checkpoint::{CheckpointError, CheckpointHeader, Row};
+use crate::checkpoint::CheckpointError;
 use crate::node::group_snapshot::{GroupSnapshot, GroupSnapshotError};
-use crate::state_machine::{Scalars, StateMachine};
-use crate::types::{LogId, StoredMembership};
+use crate::state_machine::Scalars;
+use crate::types::LogId;
 
 const MAGIC: &[u8; 8] = b"skepback";
-/// The format that this release writes, and the one that it writes while the cluster may have earlier releases.
+/// The formats with and without encryption. Both are written only while the cluster may have earlier releases.
 pub const FORMAT: u32 = 3;
 pub const PLAIN_FORMAT: u32 = 2;
 /// The oldest format that this release reads. In format 1 each audit record is a row.
 const FORMAT_MIN: u32 = 1;
 const SUM_BYTES: usize = 32;
-/// Bytes of the file whose rows are collected before they are written to the staging file.
-const UNSTAGED_BYTES_MAX: usize = 1 << 20;
 
 /// Reason why a file is not the expected backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -107,7 +102,7 @@ impl StateWriter {
             return Ok(None);
         }
         let Some(after) = self.after.take() else {
-            let CheckpointHeader { applied, scalars, .. } = self.snapshot.head.clone();
+            let Head { applied, scalars } = self.snapshot.head();
             self.after = Some(Bytes::new());
             return Ok(Some(self.pen.begin(&Header { label: self.label, applied, scalars })?));
         };
@@ -180,24 +175,19 @@ impl FrameEncoder {
     }
 }
 
-/// Reads a backup file in parts. Its rows go to a temporary file, because they may not fit into memory.
+/// Reads a backup file in parts.
 #[derive(Debug)]
 pub struct StateReader {
     expected: BackupFileId,
     frames: Frames,
     is_encrypted: bool,
-    /// Rows that are left out, because their tenant is erased.
-    erased: u64,
     buffer: BytesMut,
     hasher: Sha256,
     bytes: u64,
     stage: Stage,
-    header: Option<Header>,
-    stem: PathBuf,
-    staging: Option<Box<StagingFile>>,
-    unstaged: Vec<Row>,
-    unstaged_bytes: usize,
-    rows: u64,
+    dir: PathBuf,
+    /// `None` before the header.
+    builder: Option<StateBuilder>,
     last: Bytes,
 }
 
@@ -218,17 +208,12 @@ impl StateReader {
             expected,
             frames: Frames::new(keys, expected),
             is_encrypted: false,
-            erased: 0,
             buffer: BytesMut::new(),
             hasher: Sha256::new(),
             bytes: 0,
             stage: Stage::Magic,
-            header: None,
-            stem: dir.join(format!("{}-{}", expected.backup, expected.group)),
-            staging: None,
-            unstaged: Vec::new(),
-            unstaged_bytes: 0,
-            rows: 0,
+            dir: dir.to_owned(),
+            builder: None,
             last: Bytes::new(),
         }
     }
@@ -288,52 +273,29 @@ impl StateReader {
         let decrypted = self.is_encrypted.then(|| self.frames.decrypt(&text[4..]));
         let decrypted = decrypted.transpose().map_err(|_| undecryptable())?;
         let frame = decrypted.as_deref().unwrap_or_else(|| &text[4..]);
-        match (&self.header, self.is_encrypted) {
-            (None, _) => self.open(read(frame)?)?,
-            (Some(_), true) => {
-                self.load(self.frames.split(frame).ok_or_else(undecryptable)?, length)?
-            }
-            (Some(_), false) => self.load(self.frames.without_erased(read(frame)?), length)?,
-        }
-        Ok(true)
-    }
-
-    fn open(&mut self, header: Header) -> Result<(), FileError> {
-        if header.label != self.expected {
-            return Err(FileError::WrongFile(header.label));
-        }
-        self.header = Some(header);
-        Ok(())
-    }
-
-    fn load(&mut self, Part { rows, erased }: Part, bytes: usize) -> Result<(), FileError> {
-        for (table, count) in erased {
-            self.erased += count;
-            self.header.iter_mut().for_each(|header| header.scalars.remove_rows(table, count));
-        }
+        let Some(builder) = &mut self.builder else {
+            return self.open(read(frame)?).map(|()| true);
+        };
+        let Part { rows, erased } = match self.is_encrypted {
+            true => self.frames.split(frame).ok_or_else(undecryptable)?,
+            false => self.frames.without_erased(read(frame)?),
+        };
+        erased.into_iter().for_each(|(table, count)| builder.skip(table, count));
         for (name, _) in &rows {
             if *name <= self.last {
                 return Err(damaged("rows are not in order"));
             }
             self.last = name.clone();
-            self.rows += 1;
         }
-        self.unstaged.extend(rows);
-        self.unstaged_bytes += bytes;
-        if self.unstaged_bytes >= UNSTAGED_BYTES_MAX {
-            self.staging = Some(Box::new(self.stage_rows()?));
-        }
-        Ok(())
+        builder.add(rows).map(|()| true)
     }
 
-    fn stage_rows(&mut self) -> Result<StagingFile, FileError> {
-        let file = self.staging.take().map_or_else(
-            || StagingFile::create(self.stem.clone(), &Keyring::random()),
-            |file| Ok(*file),
-        )?;
-        file.receive(&std::mem::take(&mut self.unstaged))?;
-        self.unstaged_bytes = 0;
-        Ok(file)
+    fn open(&mut self, Header { label, applied, scalars }: Header) -> Result<(), FileError> {
+        if label != self.expected {
+            return Err(FileError::WrongFile(label));
+        }
+        self.builder = Some(StateBuilder::new(label, &self.dir, Head { applied, scalars }));
+        Ok(())
     }
 
     fn sum(&mut self) -> Result<bool, FileError> {
@@ -355,27 +317,10 @@ impl StateReader {
     }
 
     /// The state, after the whole file was read. CPU-bound: call it in a blocking context.
-    pub fn finish(mut self) -> Result<State, FileError> {
-        let Some(header) = self.header.take().filter(|_| self.stage == Stage::Over) else {
-            return Err(damaged("it is truncated"));
-        };
-        let Header { applied, scalars, .. } = header;
-        if self.rows != scalars.rows() {
-            return Err(damaged(&format!("it has {} of {} rows", self.rows, scalars.rows())));
-        }
-        let (group, members) = (self.expected.group, StoredMembership::default());
-        let head = CheckpointHeader::new(group, ReplicaId(0), applied, members, scalars);
-        // The file loses its name here, and its space when the state is dropped.
-        let machine = self.stage_rows()?.finish(&head, None)?.loaded.machine;
-        let summary = Summary {
-            index: applied.index,
-            term: applied.committed_leader_id().term,
-            digest: machine.digest(),
-            rows: self.rows + self.erased,
-            bytes: self.bytes,
-            sha256: self.hasher.finish(),
-        };
-        Ok(State { label: self.expected, applied, machine, summary, is_whole: self.erased == 0 })
+    pub fn finish(self) -> Result<State, FileError> {
+        let builder = self.builder.filter(|_| self.stage == Stage::Over);
+        let file = FileSummary { bytes: self.bytes, sha256: self.hasher.finish() };
+        builder.ok_or_else(|| damaged("it is truncated"))?.finish(file)
     }
 }
 
@@ -385,40 +330,4 @@ fn read<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, FileError> {
 
 fn damaged(what: &str) -> FileError {
     FileError::Damaged(what.to_owned())
-}
-
-/// The complete state of a group that was read from a backup.
-#[derive(Debug)]
-pub struct State {
-    pub(super) label: BackupFileId,
-    pub(super) applied: LogId,
-    pub(super) machine: StateMachine,
-    summary: Summary,
-    is_whole: bool,
-}
-
-impl State {
-    /// Summary of the state.
-    #[must_use]
-    pub fn summary(&self) -> Summary {
-        self.summary
-    }
-
-    /// Whether it has all rows of the file. Without those of erased tenants it has another digest.
-    #[must_use]
-    pub fn is_whole(&self) -> bool {
-        self.is_whole
-    }
-
-    /// The state machine with this state.
-    #[must_use]
-    pub fn machine(&self) -> &StateMachine {
-        &self.machine
-    }
-
-    /// The cluster map; only the meta group has one.
-    #[must_use]
-    pub fn map(&self) -> Option<&ClusterMap> {
-        self.machine.nodes.map()
-    }
 }

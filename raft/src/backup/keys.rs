@@ -29,13 +29,27 @@ impl BackupKeys {
     /// Encrypts for a tenant, which gets a key if it has none. `None` if it is erased.
     #[must_use]
     pub fn encrypt(&self, tenant: TenantId, place: &[u8], plain: &[u8]) -> Option<Vec<u8>> {
+        self.keyring(tenant)?.encrypt(PURPOSE, place, plain)
+    }
+
+    /// The key with which [`Self::encrypt`] encrypts for a tenant. It is made now if there is none.
+    pub fn provide(&self, tenant: TenantId) -> Option<KeyId> {
+        self.keyring(tenant)?.newest()
+    }
+
+    fn keyring(&self, tenant: TenantId) -> Option<Keyring> {
         let mut keys = self.keys();
-        if keys.erased.contains(&tenant) {
-            return None;
-        }
-        let keyring = keys.of.entry(tenant).or_insert_with(Keyring::random).clone();
-        drop(keys);
-        keyring.encrypt(PURPOSE, place, plain)
+        let is_live = !keys.erased.contains(&tenant);
+        is_live.then(|| keys.of.entry(tenant).or_insert_with(Keyring::random).clone())
+    }
+
+    /// The tenants that got a new key, once for each, and the erased tenants.
+    #[must_use]
+    pub fn changes(&self) -> (Vec<TenantId>, Vec<TenantId>) {
+        let keys = self.keys();
+        let rotated = keys.of.iter().flat_map(|(&it, ring)| (1..ring.all().len()).map(move |_| it));
+        let erased = keys.erased.range(..TenantId(FIRST_OF_OUTCOMES)).copied();
+        (rotated.collect(), erased.collect())
     }
 
     pub fn decrypt(

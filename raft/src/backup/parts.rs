@@ -8,10 +8,10 @@ use protocol::codec::{self, CodecError};
 use protocol::{GroupId, TenantId};
 use serde::{Deserialize, Serialize};
 
+use super::rows::owner_of;
 use super::{BackupFileId, BackupKeys};
 use crate::checkpoint::Row;
 use crate::state_machine::StateMachine;
-use crate::state_machine::schema::OUTCOMES;
 
 const ROWS_PLACE: &[u8] = b"rows";
 
@@ -70,7 +70,7 @@ impl Frames {
     /// The frame of some rows, before [`Self::encrypt`].
     pub(super) fn join(&self, rows: &[Row]) -> Result<Vec<u8>, CodecError> {
         let outcomes = self.keys.owner_of_outcomes(self.label.group);
-        let owned = |row: &Row| (table_of(row), self.owner_of(row).unwrap_or(outcomes));
+        let owned = |row: &Row| (table_of(row), owner_of(&self.schema, row).unwrap_or(outcomes));
         let mut runs = Vec::new();
         for run in rows.chunk_by(|a, b| owned(a) == owned(b)) {
             let (table, owner) = owned(&run[0]);
@@ -98,17 +98,9 @@ impl Frames {
     /// The same for the rows of a file that is not encrypted. Its erased tenants have lost their blobs.
     pub(super) fn without_erased(&self, mut rows: Vec<Row>) -> Part {
         let is_erased =
-            |row: &mut Row| self.owner_of(row).is_some_and(|of| self.keys.is_erased(of));
+            |row: &mut Row| owner_of(&self.schema, row).is_some_and(|of| self.keys.is_erased(of));
         let erased = rows.extract_if(.., is_erased).map(|row| (table_of(&row), 1)).collect();
         Part { rows, erased }
-    }
-
-    /// `None` for the outcome of an Idempotency-Key.
-    fn owner_of(&self, row: &Row) -> Option<TenantId> {
-        let table = table_of(row);
-        let tenant = self.schema.tenant_of_row(table, row.0.get(1..).unwrap_or_default());
-        let owner = tenant.filter(|tenant| !tenant.is_directory()).unwrap_or(TenantId::CLUSTER);
-        (table != OUTCOMES).then_some(owner)
     }
 }
 

@@ -98,7 +98,7 @@ pub struct RestoreTarget {
 }
 
 impl RestoreTarget {
-    /// Creates the log and the checkpoints in an empty directory. Blocks.
+    /// Creates the log and the checkpoints in a directory without a log. Blocks.
     pub fn create(data: &Path, keys: Keyring) -> Result<Self, GroupRestoreError> {
         let (wal, _) = Wal::open(data)?;
         let checkpoints = crate::node::checkpoints(data);
@@ -107,15 +107,25 @@ impl RestoreTarget {
         Ok(Self { wal, checkpoints, keys })
     }
 
-    /// Writes the state of a group, with the new node as its only voter. Durable on return. Returns the digest that
-    /// was read back from disk: that of the backup, except for the meta group, whose map is changed.
+    /// Writes the state of a group, with the new node as its only voter. Durable on return. Returns the state that was
+    /// read back from disk.
     #[boxed]
     pub async fn restore_group(
         &self,
         state: State,
         plan: &RestorePlan,
-    ) -> Result<Digest, GroupRestoreError> {
-        Box::pin(self.restore(state.label.group, state.applied, state.machine, plan)).await
+    ) -> Result<Box<StateMachine>, GroupRestoreError> {
+        self.restore(state.group, Some((state.applied, state.machine)), plan).await
+    }
+
+    /// Like [`Self::restore_group`], for a shard whose checkpoint an interrupted restore has written.
+    #[boxed]
+    pub async fn resume_shard(
+        &self,
+        group: GroupId,
+        plan: &RestorePlan,
+    ) -> Result<Box<StateMachine>, GroupRestoreError> {
+        self.restore(group, None, plan).await
     }
 
     /// Writes a shard without any data, in place of one that is left out.
@@ -125,40 +135,46 @@ impl RestoreTarget {
         group: GroupId,
         plan: &RestorePlan,
     ) -> Result<(), GroupRestoreError> {
-        Box::pin(self.restore(group, log_id(1, 1), StateMachine::new(group), plan)).await.map(drop)
+        let empty = (log_id(1, 1), Box::new(StateMachine::new(group)));
+        self.restore(group, Some(empty), plan).await.map(drop)
     }
 
     async fn restore(
         &self,
         group: GroupId,
-        applied: LogId,
-        machine: StateMachine,
+        new: Option<(LogId, Box<StateMachine>)>,
         plan: &RestorePlan,
-    ) -> Result<Digest, GroupRestoreError> {
+    ) -> Result<Box<StateMachine>, GroupRestoreError> {
         let replica = plan.replica(group)?;
+        let (dir, plan) = (self.checkpoints.clone(), plan.clone());
+        let options = FileOptions::with_keys(&self.keys);
+        let written = tokio::task::spawn_blocking(move || {
+            let digest = new.map(|(at, it)| write(&dir, options.clone(), group, at, *it, &plan));
+            let digest = digest.transpose()?;
+            let (_, loaded) = Checkpoint::open(&dir, group, replica, options)?;
+            let loaded = loaded.filter(|it| digest.is_none_or(|own| own == it.machine.digest()));
+            let loaded = loaded.ok_or(GroupRestoreError::Different { group })?;
+            Ok::<_, GroupRestoreError>((loaded.head.applied, Box::new(loaded.machine)))
+        });
+        let (applied, machine) = match written.await {
+            Ok(written) => written?,
+            Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
+        };
         let term = applied.committed_leader_id().term;
         // Nobody has voted in the new cluster yet. The next election must use a higher term than the old cluster.
         let vote = codec::encode(&Vote::new(term, replica.0))?;
         let purged = codec::encode(&applied)?;
-        let (checkpoints, plan) = (self.checkpoints.clone(), plan.clone());
-        let options = FileOptions::with_keys(&self.keys);
-        let written = tokio::task::spawn_blocking(move || {
-            write(&checkpoints, options, group, applied, machine, &plan)
-        });
-        let digest = match written.await {
-            Ok(written) => written?,
-            Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
-        };
         let records = vec![
             Record::Host { replica: replica.0 },
             Record::Vote(Bytes::from(vote)),
             Record::Purge { term, index: applied.index, payload: Bytes::from(purged) },
         ];
         self.wal.group(group.0).sync(records).await?;
-        Ok(digest)
+        Ok(machine)
     }
 }
 
+/// Returns the digest of the written state.
 fn write(
     dir: &Path,
     options: FileOptions,
@@ -179,15 +195,9 @@ fn write(
     let membership = StoredMembership::new(Some(applied), membership);
     machine.change_all();
     let head = CheckpointHeader::new(group, replica, applied, membership, machine.freeze());
-    let (checkpoint, _) = Checkpoint::open(dir, group, replica, options.clone())?;
-    {
-        let _hold = checkpoint.lock();
-        checkpoint.write(head, true, || machine.take(SLICE))?;
-    }
-    drop(machine);
-    let (_, loaded) = Checkpoint::open(dir, group, replica, options)?;
-    match loaded {
-        Some(loaded) if loaded.machine.digest() == digest => Ok(digest),
-        Some(_) | None => Err(GroupRestoreError::Different { group }),
-    }
+    Checkpoint::discard(dir, group)?;
+    let (checkpoint, _) = Checkpoint::open(dir, group, replica, options)?;
+    let _hold = checkpoint.lock();
+    checkpoint.write(head, true, || machine.take(SLICE))?;
+    Ok(digest)
 }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::file::{FrameEncoder, Header};
 use super::*;
-use crate::checkpoint::{Checkpoint, FileOptions, Row};
+use crate::checkpoint::{Checkpoint, FileOptions};
 use crate::state_machine::{Change, RowChange, StateMachine};
 use crate::types::LogId;
 use crate::wal::Wal;
@@ -235,8 +235,8 @@ async fn a_state_that_is_seated_is_the_state_that_was_written_with_a_voter_of_it
     {
         let seats = RestoreTarget::create(dir.path(), Default::default()).unwrap();
         let (file, _) = file_of(LABEL, &mut shard, index);
-        let digest = seats.restore_group(read_in(LABEL, &file, 100).unwrap(), &plan).await.unwrap();
-        assert_eq!(digest, shard.digest());
+        let read = seats.restore_group(read_in(LABEL, &file, 100).unwrap(), &plan).await.unwrap();
+        assert_eq!(read.digest(), shard.digest());
         let label = BackupFileId { group: GroupId::META, ..LABEL };
         let (file, _) = file_of(label, &mut meta, at);
         seats.restore_group(read_in(label, &file, 100).unwrap(), &plan).await.unwrap();

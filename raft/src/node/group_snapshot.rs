@@ -14,6 +14,7 @@ use tracing::debug;
 
 use super::NodeHost;
 use crate::background;
+use crate::backup::Head;
 use crate::boxed;
 use crate::checkpoint::stream::BYTES_PER_S_MAX;
 use crate::checkpoint::{CheckpointHeader, Reader, Row};
@@ -48,7 +49,7 @@ pub enum GroupSnapshotError {
 pub struct GroupSnapshot {
     host: Arc<NodeHost>,
     pub(crate) group: GroupId,
-    pub(crate) head: CheckpointHeader,
+    head: CheckpointHeader,
     at: At,
 }
 
@@ -73,8 +74,14 @@ impl GroupSnapshot {
         self.head.applied.index
     }
 
+    #[must_use]
+    pub fn head(&self) -> Head {
+        Head { applied: self.head.applied, scalars: self.head.scalars.clone() }
+    }
+
     /// The rows after the key `after`, in order; empty at the end.
-    pub(crate) async fn rows(&self, after: Bytes) -> Result<Vec<Row>, GroupSnapshotError> {
+    #[boxed]
+    pub async fn rows(&self, after: Bytes) -> Result<Vec<Row>, GroupSnapshotError> {
         let rows = match &self.at {
             At::Here(reader) => rows_of(Arc::clone(reader), after).await,
             At::Peer(node) => {

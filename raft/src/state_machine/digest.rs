@@ -16,16 +16,29 @@ impl StateMachine {
     /// so its cost does not depend on the size of the state.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let mut hasher = Sha256::new();
-        add(&mut hasher, &(self.group, self.time, self.monotonic, self.owner));
-        if !self.is_upgraded() {
-            return self.digest_of_all_rows(hasher);
-        }
+        if self.is_upgraded() { self.digest_of_totals() } else { self.digest_of_all_rows() }
+    }
+
+    /// The digest from protocol version 6 on, also of a shard that is not upgraded yet.
+    #[must_use]
+    pub fn digest_of_totals(&self) -> Digest {
+        self.digest_with(&self.totals())
+    }
+
+    /// The digest that this state would have with other rows.
+    pub(crate) fn digest_with(&self, totals: &Totals) -> Digest {
+        let mut hasher = self.hasher();
         add(&mut hasher, &self.limits.swept);
-        for total in self.totals().iter().filter(|&(table, _)| table < FIRST_DERIVED) {
+        for total in totals.iter().filter(|&(table, _)| table < FIRST_DERIVED) {
             add(&mut hasher, &total);
         }
         hasher.finish()
+    }
+
+    fn hasher(&self) -> Sha256 {
+        let mut hasher = Sha256::new();
+        add(&mut hasher, &(self.group, self.time, self.monotonic, self.owner));
+        hasher
     }
 
     /// The totals that a checkpoint of the present state would have.
@@ -44,7 +57,8 @@ impl StateMachine {
     }
 
     /// The digest of protocol versions up to 5, which their nodes and backups have. It never changes.
-    fn digest_of_all_rows(&self, mut hasher: Sha256) -> Digest {
+    fn digest_of_all_rows(&self) -> Digest {
+        let mut hasher = self.hasher();
         add_table(&mut hasher, &self.tenants.tenants);
         add_table(&mut hasher, &self.tenants.plans);
         add_table(&mut hasher, &self.keys.keys);

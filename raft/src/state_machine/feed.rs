@@ -1,12 +1,13 @@
 //! The feeds of the tenants of a shard. Invariant: the pages of a tenant have exactly its events after `dropped` up to
-//! `last`, in order and without a gap.
+//! `last`, in order. Only a restore leaves a gap in the numbers, and never inside a page.
 
 use std::ops::Deref;
 
 use protocol::feed::{Entry, Page, Query, RETENTION_DAYS};
 use protocol::outbox::Event;
 use protocol::records::timers::{Action, Timer, TimerId};
-use protocol::{TenantId, Time};
+use protocol::webhooks::CLUSTER_RESTORED;
+use protocol::{BackupId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::paged::Paged;
@@ -26,6 +27,10 @@ const PAUSE_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 /// Events that one query looks at. The next page continues where this one ended.
 const SEARCHED_MAX: usize = 10_000;
+/// No feed grows faster, and the numbers stay below 2^53 until the year 2255.
+const EVENTS_PER_MS: u64 = 1_000;
+/// The gap of a restore whose clock is behind that of an earlier one.
+const GAP_WITHOUT_CLOCK: u64 = 1_000_000_000_000;
 
 /// The events by tenant.
 #[derive(Debug, Clone, Default)]
@@ -68,8 +73,12 @@ impl Tables {
         let before = query.since.map_or(dropped, |since| self.count_before(tenant, since));
         let (position, end) = match query.ascending {
             true => (query.after.max(before).min(last), last),
-            false => (query.after.min(last + 1).max(before + 1), before + 1),
+            false => {
+                let oldest = self.first_from(tenant, before + 1).map_or(before + 1, |(seq, _)| seq);
+                (query.after.min(last + 1).max(oldest), oldest)
+            }
         };
+        let dropped = self.end_of_gap(tenant, query.after).unwrap_or(dropped);
         let mut page = Page { position, dropped, last, ..Page::default() };
         let mut bytes = 0;
         let events = self.next_to(tenant, position, Direction::of(query.ascending));
@@ -124,12 +133,30 @@ impl Tables {
         pages.next().map(|((_, first), entries)| (first, entries))
     }
 
-    fn time_of(&self, tenant: TenantId, seq: u64) -> Option<Time> {
-        let (first, entries) = self.page_of(tenant, seq)?;
-        entries.get((seq - first) as usize).map(|entry| entry.at)
+    /// The number and the time of the first event that has at least this number.
+    fn first_from(&self, tenant: TenantId, seq: u64) -> Option<(u64, Time)> {
+        let page = self.page_of(tenant, seq);
+        let at = page.and_then(|(first, entries)| Some(entries.get((seq - first) as usize)?.at));
+        at.map(|at| (seq, at)).or_else(|| {
+            let later = (tenant, seq)..(tenant, u64::MAX);
+            let ((_, first), entries) = self.pages.range(later, Direction::Ascending).next()?;
+            Some((first, entries.first()?.at))
+        })
     }
 
-    /// The number of events that happened before a time or were dropped. Times never decrease along a feed.
+    fn time_of(&self, tenant: TenantId, seq: u64) -> Option<Time> {
+        self.first_from(tenant, seq).map(|(_, at)| at)
+    }
+
+    /// If a restore has skipped this number, the last one that it has skipped.
+    fn end_of_gap(&self, tenant: TenantId, seq: u64) -> Option<u64> {
+        let Head { dropped, last, .. } = self.head(tenant);
+        let is_inside = dropped < seq && seq < last;
+        let (next, _) = is_inside.then(|| self.first_from(tenant, seq)).flatten()?;
+        (next > seq).then(|| next - 1)
+    }
+
+    /// The last event that happened before a time or was dropped. Times never decrease along a feed.
     fn count_before(&self, tenant: TenantId, time: Time) -> u64 {
         let Head { dropped: mut least, last: mut most, .. } = self.head(tenant);
         while least < most {
@@ -171,8 +198,10 @@ impl Tables {
 
     /// Drops the events of the oldest page up to a number.
     fn drop_from_first_page(&mut self, tenant: TenantId, up_to: u64) {
+        let Some((first, _)) = self.first_from(tenant, 0) else { return };
+        let Some(mut page) = self.pages.remove(&(tenant, first)) else { return };
         let head = self.heads.row(tenant);
-        let Some(mut page) = self.pages.remove(&(tenant, head.dropped + 1)) else { return };
+        head.dropped = first - 1;
         let count = (page.len() as u64).min(up_to - head.dropped);
         head.bytes -= page.drain(..count as usize).map(|entry| entry.event.bytes()).sum::<u64>();
         head.dropped += count;
@@ -205,6 +234,21 @@ pub(super) fn publish(machine: &mut StateMachine, tenant: TenantId, event: Event
     if dropped == last {
         set_timer(machine, tenant, machine.time);
     }
+}
+
+/// Continues a restored feed with an event that tells of the restore. Its number comes from the time, so that it is
+/// also new if the same backup was restored before.
+pub(super) fn skip(machine: &mut StateMachine, tenant: TenantId, backup: BackupId) {
+    if !machine.feed.is_active() {
+        return;
+    }
+    let by_time = machine.time.0 * EVENTS_PER_MS;
+    let head = machine.feed.heads.row(tenant);
+    let data = format!(r#"{{"backup":"{backup}","after":{}}}"#, head.last);
+    head.last = if by_time > head.last { by_time } else { head.last + GAP_WITHOUT_CLOCK };
+    (head.open_events, head.open_bytes) = (0, 0);
+    publish(machine, tenant, Event::Other { kind: CLUSTER_RESTORED.to_owned(), data });
+    set_timer(machine, tenant, machine.time);
 }
 
 /// Drops some of the events that are older than the retention, and sets the timer for the next ones.
@@ -312,6 +356,34 @@ mod tests {
             assert_eq!(machine.feed.page(TENANT, &all(), 1).dropped, dropped);
             (131..=220).for_each(|seq| add(&mut machine, seq));
             assert_eq!(read(&machine, all()), Vec::from_iter(dropped + 1..=220));
+        }
+    }
+
+    #[test]
+    fn a_restore_skips_numbers_and_names_the_gap_to_a_reader_inside_it() {
+        for count in [0, 3, 64] {
+            let mut machine = feed(count);
+            let now = Time(100 * PAUSE_MS);
+            machine.time = now;
+            skip(&mut machine, TENANT, BackupId(1));
+            let restored = now.0 * EVENTS_PER_MS + 1;
+            let page = |machine: &StateMachine, after, ascending| {
+                let page = machine.feed.page(TENANT, &Query { after, ascending, ..all() }, 100);
+                assert!(!page.has_more);
+                (Vec::from_iter(page.entries.iter().map(|(seq, _)| *seq)), page.dropped)
+            };
+            let numbers = || (1..=count).chain([restored]);
+            assert_eq!(page(&machine, 0, true), (numbers().collect(), 0));
+            assert_eq!(page(&machine, u64::MAX, false), (numbers().rev().collect(), 0));
+            assert_eq!(page(&machine, count, true), (vec![restored], 0));
+            assert_eq!(page(&machine, count + 1, true).1, restored - 1);
+
+            machine.time = Time(99 * PAUSE_MS + RETENTION_DAYS * DAY_MS);
+            drop_old(&mut machine, TENANT);
+            assert_eq!(page(&machine, u64::MAX, false), (vec![restored], count));
+            machine.time = machine.time.plus_ms(PAUSE_MS);
+            drop_old(&mut machine, TENANT);
+            assert_eq!(page(&machine, 0, true), (Vec::new(), restored));
         }
     }
 

@@ -71,6 +71,13 @@ impl Tables {
         page
     }
 
+    /// The version of the last record that was written to a collection, even if it is deleted.
+    #[must_use]
+    pub fn last_version(&self, tenant: TenantId, collection: &'static str) -> u64 {
+        let counters = self.collections.get(&(tenant, RecordKey::constant(collection)));
+        counters.map_or(0, |counters| counters.version)
+    }
+
     /// Whether a collection of a tenant has a record. This is cheaper than a query.
     pub(super) fn has_any(&self, tenant: TenantId, collection: &'static str) -> bool {
         let counters = self.collections.get(&(tenant, RecordKey::constant(collection)));
@@ -140,7 +147,7 @@ impl Tables {
     }
 
     /// The bytes by which writes change each record.
-    fn growth(&self, tenant: TenantId, writes: &[Write]) -> Vec<(Place, i64)> {
+    pub(super) fn growth(&self, tenant: TenantId, writes: &[Write]) -> Vec<(Place, i64)> {
         let mut sizes = BTreeMap::new();
         for write in writes {
             match write {
@@ -236,8 +243,20 @@ pub(super) fn transact(
     }
     // Admission is the last step that can refuse, so all writes come after it.
     let reply = admit(machine, now, tenant, admission, work_of(&writes), effects)?;
+    let versions = write(machine, now, tenant, writes, &growth);
+    Ok(reply.unwrap_or(Reply::Transacted(versions)))
+}
+
+/// Applies admitted writes, and returns the versions of the records that they put.
+pub(super) fn write(
+    machine: &mut StateMachine,
+    now: CommandTime,
+    tenant: TenantId,
+    writes: Vec<Write>,
+    growth: &[(Place, i64)],
+) -> Vec<RecordVersion> {
     machine.upgrade();
-    for (row, by) in &growth {
+    for (row, by) in growth {
         machine.stored.change(tenant, row, *by);
     }
     let mut versions = Vec::new();
@@ -260,7 +279,7 @@ pub(super) fn transact(
             }
         }
     }
-    Ok(reply.unwrap_or(Reply::Transacted(versions)))
+    versions
 }
 
 /// Whether the limit on stored bytes can refuse the records of a transaction. A job checks its own documents.

@@ -31,9 +31,10 @@ pub(crate) const FIRST_DERIVED: u8 = 128;
 /// Raise this when [`derived_rows`] changes: each replica then builds its indexes again.
 pub(crate) const DERIVED_VERSION: u32 = 1;
 
+pub(crate) const TENANTS: u8 = 1;
 const JOBS: u8 = 5;
 pub(crate) const OUTCOMES: u8 = 12;
-const TIMERS: u8 = 23;
+pub(crate) const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
@@ -68,7 +69,7 @@ macro_rules! tables {
             measures: measures::Tables { rows: measures },
         } = $machine;
         [
-            (0, map as _), (1, tenants as _), (2, plans as _), (3, keys as _), (4, last as _),
+            (0, map as _), (TENANTS, tenants as _), (2, plans as _), (3, keys as _), (4, last as _),
             (JOBS, jobs as _), (6, months as _), (7, ledgers as _), (8, held_quota as _), (9, slots as _),
             (10, heads as _), (11, newest_audit as _), (OUTCOMES, outcomes as _), (13, pages as _),
             (14, events as _), (15, days as _), (16, payers as _), (17, began as _),
@@ -93,6 +94,19 @@ impl StateMachine {
     /// The tenant that owns the row with this encoded key.
     pub(crate) fn tenant_of_row(&self, table: u8, key: &[u8]) -> Option<TenantId> {
         self.tables().into_iter().find(|(number, _)| *number == table)?.1.tenant_of(key)
+    }
+
+    /// Checks an encoded row, and adds the blobs that it refers to.
+    pub(crate) fn blobs_of_row(
+        &self,
+        table: u8,
+        key: &[u8],
+        value: &[u8],
+        out: &mut Vec<(TenantId, Blob)>,
+    ) -> Result<(), CodecError> {
+        let unknown = || CodecError::Shape(format!("table {table} is not known"));
+        let found = self.tables().into_iter().find(|(number, _)| *number == table);
+        found.ok_or_else(unknown)?.1.blobs_of(key, value, out)
     }
 
     pub(super) fn tables_mut(&mut self) -> [(u8, &mut dyn AnyTable); TABLES] {

@@ -32,6 +32,10 @@ pub struct Scalars {
 }
 
 impl Scalars {
+    pub(crate) fn time(&self) -> Time {
+        self.time
+    }
+
     /// Number of rows in all tables.
     pub(crate) fn rows(&self) -> u64 {
         self.counts.iter().sum()
@@ -95,9 +99,7 @@ impl StateMachine {
         scalars: &Scalars,
         base: Arc<dyn Base>,
     ) -> Result<Self, CodecError> {
-        let &Scalars { time, monotonic, owner, swept, .. } = scalars;
-        let mut machine = Self { time, monotonic, owner, ..Self::new(group) };
-        machine.limits.swept = swept;
+        let mut machine = Self::with_scalars(group, scalars);
         let known = machine.tables().map(|(number, _)| number);
         if let Some((table, _)) = base.totals().iter().find(|(table, _)| !known.contains(table)) {
             return Err(CodecError::Shape(format!("table {table} is not known")));
@@ -108,6 +110,14 @@ impl StateMachine {
         machine.base = Some(base);
         machine.jobs.restore();
         Ok(machine)
+    }
+
+    /// A state without rows.
+    pub(crate) fn with_scalars(group: GroupId, scalars: &Scalars) -> Self {
+        let &Scalars { time, monotonic, owner, swept, .. } = scalars;
+        let mut machine = Self { time, monotonic, owner, ..Self::new(group) };
+        machine.limits.swept = swept;
+        machine
     }
 
     /// Number of rows that are in memory only until the next checkpoint.

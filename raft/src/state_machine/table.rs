@@ -100,6 +100,14 @@ pub(super) trait AnyTable: CheckpointTable {
     /// The tenant that owns the row with this encoded key.
     fn tenant_of(&self, key: &[u8]) -> Option<TenantId>;
 
+    /// Checks an encoded row, and adds its blobs to `out`.
+    fn blobs_of(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        out: &mut Vec<(TenantId, Blob)>,
+    ) -> Result<(), CodecError>;
+
     /// Removes up to `most` rows of a tenant, and returns their number.
     fn remove_tenant(&mut self, tenant: TenantId, most: usize) -> usize;
 
@@ -115,6 +123,18 @@ pub(super) trait AnyTable: CheckpointTable {
 impl<T: Rows + CheckpointTable> AnyTable for T {
     fn tenant_of(&self, key: &[u8]) -> Option<TenantId> {
         codec::decode_key::<T::Key>(key).ok()?.tenant()
+    }
+
+    fn blobs_of(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        out: &mut Vec<(TenantId, Blob)>,
+    ) -> Result<(), CodecError> {
+        let Some(blobs) = T::Value::BLOBS else { return codec::check_row(key, value) };
+        let tenant = self.tenant_of(key).unwrap_or(TenantId::CLUSTER);
+        out.extend(blobs(&codec::decode_row(key, value)?).into_iter().map(|blob| (tenant, blob)));
+        Ok(())
     }
 
     fn remove_tenant(&mut self, tenant: TenantId, most: usize) -> usize {

@@ -8,8 +8,9 @@ use protocol::{ClusterId, Digest};
 use sha2::{Digest as _, Sha256};
 use tests::Cluster;
 
+use super::packs::packs;
 use super::skep::{check, restore, restored};
-use super::{back_up, folder, job_ends, options, submit};
+use super::{back_up, folder, job_ends, options, restart_with, submit};
 use crate::stage::same;
 
 /// A backup that is damaged and repaired again for each case.
@@ -57,9 +58,11 @@ fn flipped(bytes: &[u8], at: usize) -> Vec<u8> {
 #[tier::faults]
 async fn a_damaged_or_foreign_backup_is_refused_and_leaves_no_files() -> Result<()> {
     let to = tempfile::tempdir()?;
-    let cluster = Cluster::start(1, options(to.path())).await?;
+    let mut cluster = Cluster::start(1, options(to.path())).await?;
     let job = submit(&cluster, 40).await?;
     job_ends(&cluster, &job).await?;
+    let packed = back_up(&cluster, 0).await?;
+    restart_with(&mut cluster, "packs=off").await?;
     let other = back_up(&cluster, 0).await?;
     let backup = back_up(&cluster, 0).await?;
     let own = ClusterId::parse(&cluster.admin(0)?.cluster().await?.body.cluster_id)?;
@@ -74,6 +77,8 @@ async fn a_damaged_or_foreign_backup_is_refused_and_leaves_no_files() -> Result<
     let checked = check(&victim.to, Some(&victim.id)).await?;
     ensure!(checked.code == Some(0) && checked.stdout.contains(&victim.id), "{checked:?}");
     files_are_checked(&victim, &shard.shard, &other.id).await?;
+    let victim = TestBackup { id: packed.id, ..victim };
+    packs_are_checked(&victim, &shard.shard).await?;
     manifests_are_checked(&victim, own).await?;
     directories_are_checked(&victim).await?;
     restored(&victim.to, Some(&victim.id), &victim.data).await.map(drop)
@@ -108,6 +113,19 @@ async fn files_are_checked(victim: &TestBackup, shard: &str, other: &str) -> Res
     let content = fs::read(&blob)?;
     victim.is_refused(&blob, Some(flipped(&content, content.len() / 2)), "another blob").await?;
     victim.is_refused(&blob, None, "is missing").await
+}
+
+async fn packs_are_checked(victim: &TestBackup, shard: &str) -> Result<()> {
+    let own = fs::read_dir(victim.file("")?)?.flatten().map(|file| file.path());
+    let mut files = packs(&victim.to, &format!("-{shard}-"))?;
+    files.extend(own.filter(|file| file.to_string_lossy().contains("/catalog-")));
+    same("files", files.len(), 3)?;
+    for file in files {
+        let sound = fs::read(&file)?;
+        victim.is_refused(&file, Some(flipped(&sound, sound.len() - 1)), "is damaged").await?;
+        victim.is_refused(&file, None, "is missing").await?;
+    }
+    Ok(())
 }
 
 async fn manifests_are_checked(victim: &TestBackup, own: ClusterId) -> Result<()> {

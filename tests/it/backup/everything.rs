@@ -354,6 +354,10 @@ async fn reads(cluster: &Cluster, ids: &Ids) -> Result<BTreeMap<String, Value>> 
     let indexes = reads["/v1/indexes"]["data"].as_array().context("no indexes")?;
     ensure!(indexes.len() == 3 && indexes.iter().all(|it| it["pending"] == 0), "{indexes:?}");
     same("judged documents", &indexes[2]["documents"], &indexes[0]["documents"])?;
+    // A restore adds one event.
+    let mut events = reads["/v1/events"]["data"].as_array().context("no events")?.clone();
+    events.retain(|event| event["type"] != "cluster.restored");
+    reads.insert("/v1/events".to_owned(), events.into());
     reads.values_mut().for_each(forget_the_moment);
     Ok(reads)
 }
@@ -471,8 +475,9 @@ async fn stored(to: &Path, tenant: TenantId) -> Result<BTreeSet<String>> {
                 record.content.blobs.first().map(|_| format!("blobs of {}", id.collection)),
             );
         }
-        let blobs = backup.blobs(group).await?;
-        let blobs = blobs.into_iter().map(|(tenant, digest, _)| (tenant, digest)).collect();
+        let page = |cursor| Some(state.machine().blobs(cursor));
+        let pages = std::iter::successors(page(Default::default()), |it| page(it.1.clone()?));
+        let blobs = pages.flat_map(|it| it.0).map(|(tenant, blob)| (tenant, blob.digest)).collect();
         let mut cursor = Some(OwnerCursor::default());
         while let Some(at) = cursor {
             let (owned, next) = state.machine().owners(&blobs, at);

@@ -1,39 +1,22 @@
 //! Backups when content is missing or damaged, in the cluster or in the location.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use client::backups::Backup;
 use client::new_idempotency_key;
-use protocol::TenantId;
 use serde_json::json;
 use tests::Cluster;
 use tests::damage::flip_bit_in_blobs;
 
+use super::packs::{packs, store};
 use super::skep::{against, check, restore_with};
-use super::{WITHIN, back_up, folder, options, revived, send};
+use super::{WITHIN, back_up, options, restart_with, revived, send};
 use crate::models::bundle;
 use crate::search::serve;
 use crate::stage::{call, eventually, operator, same, text};
 
 const TEXT: &str = "The rent of flat 2 is due monthly.";
-
-async fn store(cluster: &Cluster, content: &str) -> Result<String> {
-    text(&send(cluster, "POST /v1/documents", json!({"text": content})).await?, "id")
-}
-
-/// The file in the location that has the text.
-fn copy_of_text(cluster: &Cluster, to: &Path) -> Result<PathBuf> {
-    let digest = protocol::Digest::blake3(TEXT).to_string();
-    Ok(folder(to, "blobs")?.join(&cluster.tenant()?.id).join(digest))
-}
-
-async fn restart_with(cluster: &mut Cluster, failpoint: &str) -> Result<()> {
-    cluster.launcher().set_variables(0, vec![("SKEP_FAILPOINTS".to_owned(), failpoint.to_owned())]);
-    cluster.kill(0).await?;
-    cluster.restart(0).await
-}
 
 async fn has_state(cluster: &Cluster, id: &str, state: &str) -> Result<Backup> {
     eventually("the state of the backup", WITHIN, async || {
@@ -60,20 +43,21 @@ async fn a_backup_that_loses_a_blob_after_pruning_fails_and_the_next_one_heals()
     restart_with(&mut cluster, "backup-check=stop").await?;
     let id = begin_and_freeze(&mut cluster).await?;
     // It keeps its length.
-    let copy = copy_of_text(&cluster, to.path())?;
+    let copy = packs(to.path(), "-blobs-")?.pop_first().context("no pack")?;
     let damaged = fs::read(&copy)?.into_iter().rev().collect::<Vec<_>>();
     fs::write(&copy, &damaged)?;
     cluster.launcher().thaw(0);
     let reason = has_state(&cluster, &id, "failed").await?.reason.unwrap_or_default();
-    ensure!(reason.contains("after pruning") && reason.contains("another blob"), "{reason}");
+    ensure!(reason.contains("after pruning") && reason.contains("it was changed"), "{reason}");
 
     back_up(&cluster, 0).await?;
-    ensure!(fs::read(&copy)? != damaged, "the copy is still damaged");
-    same("the check", check(to.path(), None).await?.code, Some(0))
+    same("the check", check(to.path(), None).await?.code, Some(0))?;
+    back_up(&cluster, 0).await?;
+    same("the pack of the failed backup", copy.exists(), false)
 }
 
 #[tier::faults]
-async fn a_kill_after_pruning_fails_the_backup_and_leaves_the_one_before() -> Result<()> {
+async fn a_kill_after_pruning_leaves_the_only_backup_until_the_new_one_is_complete() -> Result<()> {
     let to = tempfile::tempdir()?;
     let mut cluster =
         Cluster::start(1, options(to.path()).set("backup.retained_backups=1")).await?;
@@ -81,12 +65,12 @@ async fn a_kill_after_pruning_fails_the_backup_and_leaves_the_one_before() -> Re
     let good = back_up(&cluster, 0).await?;
     restart_with(&mut cluster, "backup-check=stop").await?;
     let id = begin_and_freeze(&mut cluster).await?;
-    restart_with(&mut cluster, "").await?;
-    has_state(&cluster, &id, "failed").await?;
+    cluster.kill(0).await?;
     let newest = check(to.path(), None).await?;
     ensure!(newest.code == Some(0) && newest.stdout.contains(&good.id), "{newest:?}");
 
-    let next = back_up(&cluster, 0).await?;
+    restart_with(&mut cluster, "").await?;
+    let next = has_state(&cluster, &id, "complete").await?;
     let listed = cluster.admin(0)?.backups().await?.body.data;
     same("backups", listed.into_iter().map(|backup| backup.id).collect(), vec![next.id])
 }
@@ -98,8 +82,7 @@ async fn a_backup_without_files_of_models_restores_with_a_flag() -> Result<()> {
     serve(&old, "encoder", bundle("vector.tar")?).await?;
     let id = store(&old, TEXT).await?;
     back_up(&old, 0).await?;
-    // As pruning did in earlier releases.
-    fs::remove_dir_all(folder(to.path(), "blobs")?.join(TenantId::CLUSTER.to_string()))?;
+    packs(to.path(), "-0-blobs-")?.iter().try_for_each(fs::remove_file)?;
     let refused = check(to.path(), None).await?;
     same("exit code", refused.code, Some(5))?;
     for part in ["model encoder@1", "--without-models"] {

@@ -45,6 +45,24 @@ pub(crate) async fn against(cluster: &tests::Cluster, arguments: &[&str]) -> Res
     end_of(command).await
 }
 
+/// Runs a restore whose process must end at a failpoint.
+pub(super) async fn killed_at(step: &str, from: &Path, data: &Path) -> Result<()> {
+    let mut command = Command::new(tests::binary()?);
+    command.args(["cluster", "restore", "--from"]).arg(from).arg("--data").arg(data);
+    command.env("SKEP_FAILPOINTS", format!("{step}=abort"));
+    let ended = end_of(command).await?;
+    ensure!(ended.code.is_none(), "{step}: {ended:?}");
+    Ok(())
+}
+
+/// Runs a node that must end by itself.
+pub(super) async fn serve(data: &Path) -> Result<Ended> {
+    let mut command = Command::new(tests::binary()?);
+    command.args(["serve", "--http", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--data"]);
+    command.arg(data).kill_on_drop(true);
+    tokio::time::timeout(super::WITHIN, end_of(command)).await?
+}
+
 async fn end_of(mut command: Command) -> Result<Ended> {
     let output = command.output().await.context("skep")?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

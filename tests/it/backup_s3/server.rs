@@ -48,6 +48,7 @@ struct State {
     delay: Duration,
     /// Number of changes that the service makes before it fails.
     changes_left: Option<usize>,
+    requests: usize,
 }
 
 impl Server {
@@ -60,8 +61,13 @@ impl Server {
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(vec![certified.cert.der().clone()], key)?;
-        let state =
-            State { keys, bucket: Bucket::default(), delay: Duration::ZERO, changes_left: None };
+        let state = State {
+            keys,
+            bucket: Bucket::default(),
+            delay: Duration::ZERO,
+            changes_left: None,
+            requests: 0,
+        };
         let died = tokio::sync::watch::Sender::default();
         let shared = Shared { name: name.to_owned(), state: Mutex::new(state), died };
         let mut server = Server {
@@ -100,6 +106,11 @@ impl Server {
 
     pub(super) fn set_delay(&self, delay: Duration) {
         self.state().delay = delay;
+    }
+
+    /// The number of requests since the last call.
+    pub(super) fn take_requests(&self) -> usize {
+        std::mem::take(&mut self.state().requests)
     }
 
     /// Names of all objects, in order.
@@ -179,6 +190,7 @@ async fn answer(
         tokio::time::sleep(delay).await;
     }
     let mut state = shared.state();
+    state.requests += 1;
     if !matches!(parts.method.as_str(), "GET" | "HEAD") {
         match &mut state.changes_left {
             Some(0) => return Err(std::io::Error::other("it is dead")),

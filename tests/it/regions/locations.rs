@@ -65,7 +65,7 @@ async fn rotation_deletion_and_pruning_reach_the_location_that_a_promotion_has_l
         let retained = [back_up(cluster).await?, back_up(cluster).await?];
         same("the unused location", files(&unused), Vec::new())?;
         let mut left = files(&used);
-        let stays = retained.iter().map(String::as_str).chain(["blobs", "keys"]);
+        let stays = retained.iter().map(String::as_str).chain(["packs", "keys"]);
         stays.for_each(|folder| left.retain(|file| !file.starts_with(used.join(folder))));
         same("files of pruned backups", left, Vec::new())?;
         says(

@@ -28,7 +28,7 @@ SKEP_HTTP_TLS_KEY: /tls/tls.key
 {{- if or (.Values.backup).location (.Values.backup).claimName }}
 SKEP_BACKUP_LOCATION: {{ .Values.backup.location | default "/backups" | quote }}
 SKEP_BACKUP_INTERVAL_S: {{ dig "intervalSeconds" 300 .Values.backup | int | quote }}
-SKEP_BACKUP_RETAINED_BACKUPS: {{ dig "retained" 2016 .Values.backup | int | quote }}
+SKEP_BACKUP_RETAINED_BACKUPS: {{ dig "retained" 864 .Values.backup | int | quote }}
 {{- end }}
 {{- range $service, $role := .Values.roles }}
 {{- range $key, $value := $role }}

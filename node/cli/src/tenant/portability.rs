@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use api::portability::Manifest;
 use client::Client;
 use serde_json::json;
 use tempfile::NamedTempFile;
@@ -38,41 +39,71 @@ pub struct Import {
     dry_run: bool,
 }
 
-pub(super) async fn export(args: Export, context: &Context) -> Result<(), Failure> {
-    let Export { file: path, user } = args;
-    let failed = |error: io::Error| of_file(&path, &error);
-    if path.exists() {
-        return Err(Failure::failed(format!("{} exists", path.display())));
+/// An export while it is written. Only its owner can read it, and an incomplete one never gets its name.
+#[derive(Debug)]
+pub struct ExportFile {
+    path: PathBuf,
+    file: NamedTempFile,
+}
+
+impl ExportFile {
+    pub fn create(path: &Path) -> Result<Self, Failure> {
+        if path.exists() {
+            return Err(Failure::failed(format!("{} exists", path.display())));
+        }
+        let file = NamedTempFile::new_in(path.parent().unwrap_or_else(|| Path::new(".")));
+        Ok(Self { path: path.to_owned(), file: file.map_err(|error| of_file(path, &error))? })
     }
+
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.file.write_all(bytes).map_err(|error| of_file(&self.path, &error))
+    }
+
+    /// Checks the file, and gives it its name.
+    pub fn finish(self) -> Result<Manifest, Failure> {
+        let Self { path, file } = self;
+        let failed = |error: io::Error| of_file(&path, &error);
+        file.as_file().sync_all().map_err(failed)?;
+        let manifest = file.reopen().and_then(Archive::check).map_err(failed)?.manifest;
+        file.persist_noclobber(&path).map_err(|error| failed(error.error))?;
+        Ok(manifest)
+    }
+}
+
+pub(super) async fn export(args: Export, context: &Context) -> Result<(), Failure> {
+    let mut file = ExportFile::create(&args.file)?;
     let client = match context.tenant() {
         Some(_) => context.for_operator().client()?,
         None => context.client()?,
     };
-    // Only its owner can read a temporary file, and an incomplete one never gets the name.
-    let mut file =
-        NamedTempFile::new_in(path.parent().unwrap_or_else(|| Path::new("."))).map_err(failed)?;
-    let mut export = client.export_tenant(user.as_deref()).await?;
+    let mut export = client.export_tenant(args.user.as_deref()).await?;
     while let Some(chunk) = export.chunk().await? {
-        file.write_all(&chunk).map_err(failed)?;
+        file.write(&chunk)?;
     }
-    file.as_file().sync_all().map_err(failed)?;
-    let manifest = file.reopen().and_then(Archive::check).map_err(failed)?.manifest;
-    file.persist_noclobber(&path).map_err(|error| failed(error.error))?;
-    if context.output.is_json() {
-        return Ok(context.output.json(&manifest)?);
+    show(file.finish()?, context.output)
+}
+
+/// Prints what an export has.
+pub fn show(manifest: Manifest, output: Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return Ok(output.json(&manifest)?);
     }
-    print_counts(manifest.records.into_iter().chain(manifest.history).collect(), context.output)
+    print_counts(manifest.records.into_iter().chain(manifest.history).collect(), output)
 }
 
 pub(super) async fn import(args: Import, context: &Context) -> Result<(), Failure> {
-    let Import { file: path, dry_run } = args;
+    import_file(&args.file, args.dry_run, context).await
+}
+
+/// Imports a file into the tenant of the context.
+pub async fn import_file(path: &Path, dry_run: bool, context: &Context) -> Result<(), Failure> {
     let output = context.output;
     let Some(tenant) = context.tenant() else {
         return Err(Failure::new(Exit::Usage, "no tenant is given")
             .with_hint("name an empty one with --tenant ID"));
     };
-    let archive = File::open(&path).and_then(Archive::check);
-    let mut archive = archive.map_err(|error| of_file(&path, &error))?;
+    let archive = File::open(path).and_then(Archive::check);
+    let mut archive = archive.map_err(|error| of_file(path, &error))?;
     if archive.manifest.user.is_some() {
         return Err(Failure::failed("the export of a user cannot be imported"));
     }

@@ -296,6 +296,7 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
     let command = protocol::Command::Tenant(tenant, command);
     let result = app.propose(tenant, command, &write, None, StatusCode::OK).await;
     let written = result.and_then(Proposed::written).map_err(Problem::needs_audit)?;
+    app.journal_deletion(tenant).await;
     let repeated = written.replayed.is_some();
     let body = api::tenants::Deleted { id: tenant.to_string(), deleted: true };
     let mut response = written.respond(StatusCode::OK, &body);

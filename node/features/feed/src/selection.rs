@@ -64,7 +64,7 @@ pub(crate) async fn read(
     let dropped = fetched.value.dropped;
     if position.is_some_and(|after| after < dropped) {
         let detail = format!(
-            "the events up to {dropped} are no longer kept; after=0 begins at the oldest one"
+            "the events up to {dropped} are no longer kept, or were lost in a restore; after={dropped} continues with the next one"
         );
         return Err(Problem::new(Code::Gone).detail(detail));
     }

@@ -3,15 +3,16 @@
 use percent_encoding::percent_decode_str;
 use protocol::audit::{ChainedRecord, RecordFilter, RecordQuery};
 use protocol::people::{Session, User};
-use protocol::records::{RecordKey, Transaction};
+use protocol::records::{RecordId, RecordKey, Transaction, Write};
 use protocol::{Digest, TenantId, Time};
 use web::app::App;
 use web::auth::Caller;
 use web::error::Problem;
+use web::journal::Restored;
 use web::reads;
-use web::sweep::{ErasedUser, Sweep};
+use web::sweep::{ErasedUser, Sweep, deletion_of};
 
-use crate::accounts::{Account, AddressKey};
+use crate::accounts::{Account, AddressKey, UserAddress};
 use crate::users::Deletion;
 use crate::{directory, sso};
 
@@ -52,6 +53,26 @@ impl UserErasure {
             transaction: deletion.transaction,
         })
     }
+}
+
+/// Adds the writes that delete an erased user from a restored state. Returns the user's key in the directory.
+pub fn repeat(
+    restored: &Restored<'_>,
+    ErasedUser { name, created }: &ErasedUser,
+    writes: &mut Vec<Write>,
+) -> serde_json::Result<Option<Digest>> {
+    if restored.get::<User>(name.clone()).is_none_or(|it| !created.contains(&it.created_at)) {
+        return Ok(None);
+    }
+    writes.push(Write::Delete(RecordId::of::<User>(name.clone())));
+    for entry in restored.all::<UserAddress>(None) {
+        let entry = entry?;
+        if entry.user == *name {
+            writes.push(deletion_of(&entry));
+            return Ok(Digest::parse(entry.address.as_str()).ok());
+        }
+    }
+    Ok(None)
 }
 
 /// 422 unless a user of this name may have been deleted. A certificate for any other name would say that somebody is

@@ -13,6 +13,7 @@ use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ, KEYS_WRITE};
 use web::conditions::{Conditions, tagged};
 use web::error::{HttpResult, Problem, internal};
+use web::journal::{Journaled, Repetition, Restored};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::optimistic::Cost;
@@ -39,6 +40,33 @@ impl Collection for LatestHold {
 
     fn key(&self) -> RecordKey {
         RecordKey::constant("latest")
+    }
+}
+
+/// All rules outlive a restore, because an earlier retention deletes as surely as a missing hold.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NewRules(Policy);
+
+impl Journaled for NewRules {
+    const KIND: &'static str = "collection";
+
+    fn repeat(self, restored: &Restored<'_>) -> serde_json::Result<Repetition> {
+        let Policy { name, legal_hold, .. } = &self.0;
+        let hold = if *legal_hold { "with" } else { "without" };
+        let mut remarks = vec![format!("rules of the collection {name}, {hold} a legal hold")];
+        let before = restored.get::<Policy>(name.clone()).map(|it| it.value()).transpose()?;
+        let days = |it: &Policy| it.retention_days.filter(|_| !it.legal_hold).unwrap_or(u32::MAX);
+        if days(&self.0) < days(&before.unwrap_or_default()) {
+            remarks.push(format!(
+                "{name} now deletes after {} days: move documents that had left it before you resume",
+                days(&self.0)
+            ));
+        }
+        Ok(Repetition {
+            writes: vec![Write::put(&self.0)?],
+            path: format!("/v1/collections/{name}"),
+            remarks,
+        })
     }
 }
 
@@ -146,11 +174,15 @@ async fn put(
         if policy.legal_hold && !before.legal_hold {
             transaction.writes.push(Write::put(&LatestHold {}).map_err(internal)?);
         }
+        if policy != before {
+            transaction.writes.extend(app.journal(&NewRules(policy.clone()))?);
+        }
         Ok((transaction, policy))
     };
     // A tenant at its quota must still be able to keep its documents, and to have them deleted.
     let terms = (StatusCode::OK, Cost::Free);
     let (written, policy) = app.commit_decision(&caller, &write, terms, decide).await?;
+    app.await_journal(caller.tenant).await;
     let shown = policy.show(written.versioned()?);
     Ok(tagged(written.respond(StatusCode::OK, &shown), shown.versioned.version))
 }

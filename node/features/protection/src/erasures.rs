@@ -23,6 +23,7 @@ mod certificate;
 mod clear;
 pub(crate) mod record;
 mod request;
+pub(crate) mod restored;
 mod runner;
 
 use record::{Erasure, Stage};
@@ -79,6 +80,7 @@ async fn create(app: App, eraser: Redliner, body: Result<Json<Request>, Problem>
         }
         committed => committed?,
     };
+    app.await_journal(caller.tenant).await;
     Ok(written.respond(StatusCode::ACCEPTED, &shown))
 }
 

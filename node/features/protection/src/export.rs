@@ -9,7 +9,6 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use base::shares::Pool;
-use protocol::TenantId;
 use protocol::audit::retention::DAYS_MAX;
 use protocol::documents::Policy;
 use protocol::keys::Scope;
@@ -17,10 +16,13 @@ use protocol::operators::Right;
 use protocol::people::{User, UserId};
 use protocol::records::{RecordId, RecordKey};
 use protocol::versions::ProtocolRange;
+use protocol::{TenantId, Time};
 use web::app::App;
 use web::auth::{ANY, Caller, Operator};
 use web::body::BodyStream;
+use web::boxed;
 use web::error::{HttpResult, Problem};
+use web::grants::Viewpoint;
 use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::portable::{Kind, require};
@@ -38,7 +40,7 @@ mod writer;
 use archive::Archive;
 use entries::Entries;
 use import::{Import, Mode};
-use source::Source;
+use source::{Source, repeated};
 
 /// The scopes that together see everything in the export of a tenant.
 const TENANT_SCOPES: [Scope; 4] =
@@ -96,7 +98,7 @@ async fn export(app: App, caller: Caller<ANY>, Query(Subject(name)): Query<Subje
     let turn = EXPORTS.take(caller.tenant, 1, TURN_WAIT).await?;
     let counted = caller.count_request(&app).await?;
     let (archive, body) = Archive::begin();
-    let source = Source { app, viewpoint, user, since: tenant.created_at };
+    let source = Source { app, viewpoint, user, since: tenant.created_at, backed_up_at: None };
     tokio::spawn(async move {
         writer::run(source, archive).await;
         drop(turn);
@@ -107,6 +109,20 @@ async fn export(app: App, caller: Caller<ANY>, Query(Subject(name)): Query<Subje
         (CACHE_CONTROL, "no-store"),
     ];
     Ok(counted.respond((headers, body)))
+}
+
+/// The export of a tenant on a node that has just started from a backup with this shard time.
+#[boxed]
+pub async fn export_restored(app: App, tenant: TenantId, time: Time) -> Result<Body, Problem> {
+    // The node upgrades the backup of an earlier release by itself.
+    repeated(|| async { app.check_protocol(ProtocolRange::SUPPORTED.max) }).await?;
+    let (stored, _) = repeated(|| app.fetch(reads::tenant(tenant))).await?.value;
+    let viewpoint = Viewpoint::of_tenant(tenant);
+    let source =
+        Source { app, viewpoint, user: None, since: stored.created_at, backed_up_at: Some(time) };
+    let (archive, body) = Archive::begin();
+    tokio::spawn(writer::run(source, archive));
+    Ok(body)
 }
 
 fn check_scopes(caller: &Caller<ANY>, name: Option<&RecordKey>) -> Result<(), Problem> {

@@ -13,6 +13,9 @@ mod passes;
 mod records;
 mod retention;
 
+pub use erasures::restored::await_erasures;
+pub use export::export_restored;
+
 /// The declaration of this feature.
 #[must_use]
 pub fn declaration() -> Declaration {
@@ -21,6 +24,8 @@ pub fn declaration() -> Declaration {
         .collection::<collections::LatestHold>(Export::Never, Erase::NoPersonalData)
         .collection::<erasures::record::Erasure>(Export::Never, Erase::Kept)
         .collection::<export::import::Progress>(Export::Never, Erase::NoPersonalData)
+        .journaled::<collections::NewRules>()
+        .journaled::<erasures::restored::ErasureStep>()
         .retention(|it| Box::pin(retention::apply(it, base::clock::now())))
         .timer(erasures::TIMERS)
         .task("deletions", |app| Box::pin(passes::run(app)))

@@ -7,7 +7,7 @@ use api::erasures::{CERTIFICATE, ErasureCertificate, ErasureReport};
 use backup::{BackupError, began_ms};
 use protocol::erasure::{Order, Report, Work};
 use protocol::nodes::ClusterMap;
-use protocol::{Digest, TenantId, Time};
+use protocol::{Digest, GroupId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::error::{Code, Problem};
@@ -29,6 +29,9 @@ const REMAINS_OF_USER: [&str; 4] = [
 ];
 /// The data that an erasure keeps in addition in a cluster with regions.
 const REMAINS_IN_REGIONS: &str = "content of pruned backups in the location of a region, until a later backup reaches that location";
+/// The same in a restored cluster.
+const REMAINS_AFTER_RESTORE: &str =
+    "the backups of the cluster from which this one was restored, until an operator deletes them";
 
 /// A certificate that lacks signatures, and the reports so far.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,8 +53,15 @@ impl Draft {
         let backups = backups_until(app, deleted_at).await?;
         let map = app.map()?;
         let in_regions = map.has_regions().then_some(REMAINS_IN_REGIONS);
-        let remains =
-            REMAINS.into_iter().chain(of_user).chain(in_regions).map(str::to_owned).collect();
+        let meta = app.system.host.group(GroupId::META);
+        let restored = meta.and_then(|it| it.view().nodes.hold()).map(|_| REMAINS_AFTER_RESTORE);
+        let remains = REMAINS
+            .into_iter()
+            .chain(of_user)
+            .chain(in_regions)
+            .chain(restored)
+            .map(str::to_owned)
+            .collect();
         let unsigned = |node| ErasureReport { node, ..ErasureReport::default() };
         let mut statement = ErasureCertificate {
             kind: CERTIFICATE.to_owned(),
@@ -130,13 +140,13 @@ async fn backups_until(app: &App, time: Time) -> Result<Vec<String>, Problem> {
     if !app.backups.has_place() {
         return Ok(Vec::new());
     }
-    let all = match app.backups.all().await {
+    let all = match app.backups.ids().await {
         Ok(all) => all,
         Err(BackupError::NoLocation) => Vec::new(),
         Err(error) => {
             return Err(Problem::new(Code::NotReady).detail(format!("backups not listed: {error}")));
         }
     };
-    let earlier = all.into_iter().filter(|(id, _)| began_ms(*id) <= time.0);
-    Ok(earlier.map(|(id, _)| id.to_string()).collect())
+    let earlier = all.into_iter().filter(|id| began_ms(*id) <= time.0);
+    Ok(earlier.map(|id| id.to_string()).collect())
 }

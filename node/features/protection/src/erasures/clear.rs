@@ -9,6 +9,7 @@ use web::optimistic::contended;
 use web::sweep::{DOCUMENTS_MAX, ErasedUser, Sweep};
 
 use super::record::Erasure;
+use super::restored::ErasureStep;
 use crate::outcomes;
 
 /// A transaction ends with the document that takes it past so many writes.
@@ -58,7 +59,8 @@ impl Running {
 
     /// Deletes the documents that the user owns, and returns whether there were any.
     pub(super) async fn delete_owned(&mut self) -> Result<bool, Problem> {
-        let Some(user) = self.erasure.erased.user.clone() else { return Ok(false) };
+        let user = self.erasure.erased.user.clone().filter(|_| !self.erasure.has_all_documents);
+        let Some(user) = user else { return Ok(false) };
         let first_version = self.version;
         let protocol = self.sweep.app.map()?.protocol_version;
         let mut after = None;
@@ -75,18 +77,26 @@ impl Running {
                     self.note(&document);
                 }
                 if transaction.writes.len() >= WRITES_MAX {
-                    self.store(std::mem::take(&mut transaction)).await?;
+                    self.store_deletions(std::mem::take(&mut transaction)).await?;
                 }
                 after = Some(id);
             }
             if !transaction.writes.is_empty() {
-                self.store(transaction).await?;
+                self.store_deletions(transaction).await?;
             }
             if !has_more {
                 return Ok(self.version != first_version);
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    /// The transaction has a check for each document that it deletes.
+    async fn store_deletions(&mut self, mut transaction: Transaction) -> Result<(), Problem> {
+        let documents = transaction.checks.iter().map(|(id, _)| id.key.clone()).collect();
+        let step = ErasureStep { erasure: self.erasure.clone(), documents };
+        transaction.writes.extend(self.sweep.app.journal(&step)?);
+        self.store(transaction).await
     }
 
     /// Adds a document of the user to those that the certificate names or counts.

@@ -20,6 +20,10 @@ pub(crate) struct Erasure {
     pub(super) erased: Erased,
     /// Deleted documents of the user beyond [`web::sweep::DOCUMENTS_MAX`].
     pub(super) more_documents: u64,
+    /// Set in a restored cluster if the journal has named all documents of the user. The owners in the backup do not
+    /// count then, because a document may have been handed over before the erasure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_all_documents: bool,
     /// The key of the user in the directory, until the erasure is completed.
     pub(super) address: Option<Digest>,
     pub(super) requested_by: Option<UserId>,
@@ -56,6 +60,9 @@ impl Erasure {
         let waiting_for = match &self.stage {
             Stage::Clearing | Stage::Completed { .. } => Vec::new(),
             Stage::Held => vec!["legal_hold".to_owned()],
+            Stage::Ordered { waiting_for, .. } if waiting_for.is_empty() => {
+                vec!["backup_location".to_owned()]
+            }
             Stage::Ordered { waiting_for, .. } => waiting_for.clone(),
         };
         api::erasures::Erasure {
@@ -75,7 +82,7 @@ impl Erasure {
 }
 
 impl Collection for Erasure {
-    const NAME: &'static str = "erasures";
+    const NAME: &'static str = protocol::erasure::COLLECTION;
     const IS_PERSONAL: bool = true;
     const RECORDS_MAX: u64 = 100_000;
 

@@ -20,6 +20,7 @@ use web::sweep::{Erased, ErasedUser};
 
 use super::clear::is_owner;
 use super::record::{Erasure, Stage};
+use super::restored::ErasureStep;
 use crate::collections::LatestHold;
 
 /// Erasures of a tenant that run at a time. No quota limits them, and each one makes all nodes rewrite files.
@@ -57,6 +58,7 @@ impl Request {
             )),
             erased: Erased::default(),
             more_documents: 0,
+            has_all_documents: false,
             address: None,
             requested_by: viewpoint.user_id(),
             requested_at: base::clock::now(),
@@ -79,7 +81,10 @@ impl Request {
         check_running(app, caller.tenant).await?;
         erasure.erased.documents = self.documents.iter().map(DocumentId::to_string).collect();
         transaction.replace(&erasure, 0).map_err(internal)?;
-        Ok((transaction, erasure.shown()))
+        let documents = self.documents.iter().map(RecordKey::of_id).collect();
+        let step = ErasureStep { erasure, documents };
+        transaction.writes.extend(app.journal(&step)?);
+        Ok((transaction, step.erasure.shown()))
     }
 }
 

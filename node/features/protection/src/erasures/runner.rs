@@ -19,6 +19,7 @@ use web::timers::{AfterRestore, Due, TimerQueue};
 use super::certificate::Draft;
 use super::clear::Running;
 use super::record::{Erasure, Stage};
+use super::restored::ErasureStep;
 
 pub(crate) const TIMERS: TimerQueue = TimerQueue {
     queue: Queue::Erasures,
@@ -65,9 +66,16 @@ async fn store_stage(mut running: Running, stage: Stage) -> Result<(), Problem> 
     let found = running.sweep.find::<Erasure>(running.erasure.id.clone())?;
     let (stored, _) = found.ok_or_else(Problem::not_found)?;
     let is_completed = matches!(stage, Stage::Completed { .. });
+    let mut transaction = Transaction::default();
+    let is_ordered = |stage: &Stage| matches!(stage, Stage::Ordered { .. });
+    if stored.erased.user.is_some() && is_ordered(&stage) && !is_ordered(&stored.stage) {
+        let erasure = Erasure { has_all_documents: true, ..stored.clone() };
+        let step = ErasureStep { erasure, documents: Vec::new() };
+        transaction.writes.extend(running.sweep.app.journal(&step)?);
+    }
     running.erasure =
         Erasure { stage, address: stored.address.filter(|_| !is_completed), ..stored };
-    running.store(Transaction::default()).await?;
+    running.store(transaction).await?;
     if is_completed {
         info!(tenant = %running.sweep.tenant, erasure = %running.erasure.id, "erasure completed");
     }
@@ -100,6 +108,10 @@ async fn collect(running: &mut Running, draft: Blob) -> Result<Stage, Problem> {
         if draft.reports == before {
             return Ok(running.erasure.stage.clone());
         }
+        return ordered(&running.sweep, &draft).await;
+    }
+    // No certificate for an erasure that a restore would undo.
+    if !app.is_journaled(tenant).await? {
         return ordered(&running.sweep, &draft).await;
     }
     let map = app.map()?;

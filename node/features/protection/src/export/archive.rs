@@ -65,8 +65,8 @@ impl Archive {
     }
 
     /// Ends the response with an error, so that the client does not take it for a whole one.
-    pub(super) async fn break_off(self) {
-        let error = Err(io::Error::other("the export broke off"));
+    pub(super) async fn break_off(self, reason: &str) {
+        let error = Err(io::Error::other(format!("the export broke off: {reason}")));
         // The client may be gone. The manifest is missing in any case.
         let _ = self.out.send_timeout(error, CLIENT_WAIT).await;
     }

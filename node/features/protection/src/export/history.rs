@@ -125,9 +125,10 @@ impl History<'_> {
         loop {
             let query = || Query::Invoices { after, limit: PAGE, ascending: true };
             let report = source.read(|| reads::billing(tenant, query())).await?;
-            let Report::Invoices(page) = report else { return Err(internal(())) };
+            let Report::Invoices(mut page) = report else { return Err(internal(())) };
             let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.number);
+            page.retain(|it| source.backed_up_at.is_none_or(|time| it.ends_at <= time));
             self.lines("invoices", page.iter().map(|it| Invoice::of(tenant, it)).collect()).await?;
         }
     }

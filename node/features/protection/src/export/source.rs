@@ -29,6 +29,8 @@ pub(super) struct Source {
     pub(super) user: Option<UserId>,
     /// The creation of the tenant.
     pub(super) since: Time,
+    /// Set for a tenant from a backup. Its node closes later invoices without knowing their usage.
+    pub(super) backed_up_at: Option<Time>,
 }
 
 /// Reads the records of a collection in the order of their keys.

@@ -32,7 +32,7 @@ pub(super) async fn run(source: Source, archive: Archive) {
     let mut writer = Writer { source: &source, archive, part, parts: 0, counts: BTreeMap::new() };
     if let Err(problem) = writer.write().await {
         warn!(tenant = %source.tenant(), reason = problem.message(), "export broken off");
-        writer.archive.break_off().await;
+        writer.archive.break_off(problem.message()).await;
     }
 }
 
