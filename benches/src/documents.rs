@@ -1,6 +1,7 @@
 //! Documents of 1 kB on one node, beside Postgres and Meilisearch: loading until they are searchable, searches by
 //! two words, and edits. One client sends the same texts and queries to each server in turn.
 
+pub(crate) mod backups;
 mod disk;
 pub(crate) mod large;
 mod meilisearch;

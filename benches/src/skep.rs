@@ -136,6 +136,10 @@ impl Skep {
         self.alive().into_iter().filter_map(|i| self.cluster.pid(i)).collect()
     }
 
+    pub(crate) fn admin(&self) -> Result<Client> {
+        Ok(self.cluster.admin_of(0)?)
+    }
+
     pub(crate) fn nodes(&self) -> usize {
         self.cluster.len()
     }

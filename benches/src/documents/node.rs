@@ -44,6 +44,18 @@ impl Node {
         Ok(())
     }
 
+    /// The responses for about so many of the added documents, with their texts.
+    pub(super) async fn read_some(&self, count: usize) -> Result<Vec<Vec<u8>>> {
+        let Session { address, key, mut connection } = self.session.another().await?;
+        let mut responses = Vec::new();
+        for id in self.ids.iter().step_by(self.ids.len().div_ceil(count)) {
+            let route = format!("GET /v1/documents/{id}?text=true");
+            connection.succeed(&request(&route, &address, Some(&key), None)).await?;
+            responses.push(connection.body().to_vec());
+        }
+        Ok(responses)
+    }
+
     pub(super) async fn prepend(&mut self, document: usize, word: &str) -> Result<()> {
         let id = self.ids.get(document).context("no such document")?;
         let change = format!(r#"{{"range":{{"start":0,"end":0}},"replacement":"{word} "}}"#);
