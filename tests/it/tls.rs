@@ -307,6 +307,14 @@ async fn every_node_serves_http2() {
                 same("status", response.await?.status().as_u16(), 200)
             });
             try_join_all(requests).await?;
+            let write =
+                Request::post(format!("https://localhost:{}/v1/documents", port(cluster, node)?))
+                    .header("authorization", format!("Bearer {key}"))
+                    .header("content-type", "application/json")
+                    .header("idempotency-key", "the-same-on-every-node");
+            let (response, mut body) = send.ready().await?.send_request(write.body(())?, false)?;
+            body.send_data(r#"{"text": "Minutes."}"#.into(), true)?;
+            same("a repeated write", response.await?.status().as_u16(), 201)?;
             connection.abort();
         }
         Ok(())

@@ -99,7 +99,9 @@ impl IdempotencyKey {
             return Ok(Self(None));
         }
         let key = headers::idempotency_key(&parts.headers)?;
-        Ok(Self(key.map(|key| (key, format!("{} {}", parts.method, parts.uri)))))
+        // Over HTTP/2 the URI also names the node.
+        let target = parts.uri.path_and_query().map_or("", |it| it.as_str());
+        Ok(Self(key.map(|key| (key, format!("{} {target}", parts.method)))))
     }
 
     /// The key, if one was sent.
