@@ -74,7 +74,15 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
 
 /// A user who is no admin sees only the sizes. A suspended tenant and an older cluster have only the rules.
 async fn list(client: &Client, output: Output) -> Result<(), Failure> {
-    let sizes = sizes(client).await;
+    let sizes = match sizes(client).await {
+        // The index is being built, or the shard has no owner. A list without sizes would lack collections.
+        Err(error)
+            if error.status() == Some(503) && !error.to_string().contains("protocol version") =>
+        {
+            Ok(all_pages(async |cursor| client.collection_sizes(cursor).await).await?)
+        }
+        sizes => sizes,
+    };
     let rules = match all_pages(async |cursor| client.collections(cursor).await).await {
         Err(error) if error.status() == Some(403) && sizes.is_ok() => None,
         rules => Some(rules?),
