@@ -96,13 +96,18 @@ impl Shards<'_> {
         }
         let newer = source.journal.iter().copied().filter(|&id| journal::is_newer(id, machine));
         let mut repeated = Vec::new();
-        for (id, entry) in source.reader.entries(newer.collect()).await? {
+        let mut entries = source.reader.entries(newer.collect()).await?;
+        entries.sort_by_cached_key(|(_, entry)| self.kinds.is_secondary(entry));
+        for (id, entry) in entries {
             let tenant = id.tenant;
             let before = journal::Restored { state: machine, tenant, protocol: self.protocol };
             let Repetition { writes, path, remarks } = self
                 .kinds
                 .repeat(&entry, &before)
                 .map_err(|cause| RestoreError::Journal { tenant, cause })?;
+            if writes.is_empty() {
+                continue;
+            }
             let audited =
                 RequestInfo { method: "RESTORE".to_owned(), ..RequestInfo::of_system(path) };
             machine.repeat(tenant, writes, audited, (group.index, self.plan.at));

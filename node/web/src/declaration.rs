@@ -60,7 +60,7 @@ impl Declaration {
     /// Adds a kind of change that a restore repeats.
     #[must_use]
     pub fn journaled<J: Journaled>(mut self) -> Self {
-        self.journaled.0.insert(J::KIND, |value, restored| J::deserialize(value)?.repeat(restored));
+        self.journaled.add::<J>();
         self
     }
 

@@ -41,6 +41,8 @@ const PAGE_RECORDS: usize = 128;
 pub trait Journaled: Serialize + DeserializeOwned {
     /// Stored with each entry, so it never changes.
     const KIND: &'static str;
+    /// Such changes are repeated after all others, and may use only a third of a tenant's entries.
+    const IS_SECONDARY: bool = false;
 
     fn repeat(self, restored: &Restored<'_>) -> serde_json::Result<Repetition>;
 }
@@ -64,11 +66,15 @@ pub struct Repetition {
     pub remarks: Vec<String>,
 }
 
-type Repeat = fn(Value, &Restored<'_>) -> serde_json::Result<Repetition>;
-
 /// The declared kinds of [`Journaled`] changes.
 #[derive(Clone, Debug, Default)]
-pub struct Kinds(pub(crate) BTreeMap<&'static str, Repeat>);
+pub struct Kinds(pub(crate) BTreeMap<&'static str, Kind>);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Kind {
+    is_secondary: bool,
+    repeat: fn(Value, &Restored<'_>) -> serde_json::Result<Repetition>,
+}
 
 /// An entry in the replicated state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -96,7 +102,13 @@ impl App {
         let change = Some(Change { kind: J::KIND.to_owned(), value });
         let entry =
             Entry { id: RecordKey::of_id(clock::new_id().simple()), at: clock::now(), change };
-        Write::put(&entry).map(Some).map_err(internal)
+        let mut write = Write::put(&entry).map_err(internal)?;
+        if J::IS_SECONDARY
+            && let Write::Put { records_max, .. } = &mut write
+        {
+            *records_max /= 3;
+        }
+        Ok(Some(write))
     }
 
     /// Whether the location has all entries of a tenant.
@@ -165,12 +177,27 @@ pub fn is_newer(EntryId { tenant, at, number }: EntryId, state: &StateMachine) -
 }
 
 impl Kinds {
+    pub(crate) fn add<J: Journaled>(&mut self) {
+        let kind = Kind {
+            is_secondary: J::IS_SECONDARY,
+            repeat: |value, restored| J::deserialize(value)?.repeat(restored),
+        };
+        self.0.insert(J::KIND, kind);
+    }
+
+    /// See [`Journaled::IS_SECONDARY`].
+    #[must_use]
+    pub fn is_secondary(&self, entry: &[u8]) -> bool {
+        let change = serde_json::from_slice::<Change>(entry).ok();
+        change.and_then(|it| self.0.get(it.kind.as_str())).is_some_and(|kind| kind.is_secondary)
+    }
+
     /// The repetition of an entry that was read from the location.
     pub fn repeat(&self, entry: &[u8], restored: &Restored<'_>) -> serde_json::Result<Repetition> {
         let Change { kind, value } = serde_json::from_slice(entry)?;
         let unknown =
             || serde_json::Error::custom(format!("this release does not know the kind {kind}"));
-        self.0.get(kind.as_str()).ok_or_else(unknown)?(value, restored)
+        (self.0.get(kind.as_str()).ok_or_else(unknown)?.repeat)(value, restored)
     }
 }
 

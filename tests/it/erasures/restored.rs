@@ -48,18 +48,26 @@ async fn later_holds_erasures_and_deleted_tenants_outlive_a_restore() -> Result<
     let handbook = author.store(json!({"text": "The handbook."})).await?;
     let evidence = desk.store(json!({"text": "Evidence.", "collection": "cases"})).await?;
     let released = desk.store(json!({"text": "Settled.", "collection": "closed"})).await?;
+    let moved = json!({"text": "A letter.", "collection": "closed", "external_id": "letter"});
+    let moved = desk.store(moved).await?;
     set_rules(&desk, "cases", json!({"retention_days": 1})).await?;
     set_rules(&desk, "closed", json!({"retention_days": 1, "legal_hold": true})).await?;
     back_up(&old, 0).await?;
 
     let ownerless = json!({"restricted": false, "grants": []});
     desk.send(&format!("PUT /v1/documents/{handbook}/access"), ownerless).await?.ok(200)?;
-    set_rules(&desk, "cases", json!({"legal_hold": true})).await?;
     set_rules(&desk, "closed", json!({"legal_hold": false})).await?;
+    // Only the first move protects its document, by a hold that comes after it.
+    for (document, collection) in [(&moved, "cases"), (&handbook, "closed")] {
+        desk.send(&format!("PATCH /v1/documents/{document}"), json!({"collection": collection}))
+            .await?
+            .ok(200)?;
+    }
+    set_rules(&desk, "cases", json!({"legal_hold": true})).await?;
     let erasure = erase(&desk, json!({"documents": [planted.id], "user": "author"})).await?;
     completed(&desk.client()?, &erasure).await?;
     operator(&old, 0, "DELETE", &format!("/v1/tenants/{}", leaving.id), None).await?.ok(200)?;
-    one_tenant_is_restored(&old, to.path(), &home, &evidence).await?;
+    one_tenant_is_restored(&old, to.path(), &home, &moved).await?;
     let from = to.path().display();
     let refused =
         format!("cluster restore --from {from} --tenant {} --export {from}/x", leaving.id);
@@ -75,7 +83,6 @@ async fn later_holds_erasures_and_deleted_tenants_outlive_a_restore() -> Result<
     planted.is_on_no_route(&desk).await?;
     desk.get("/v1/users/author").await?.problem(404, "not_found")?;
     desk.client()?.erasure(&erasure).await?.body.certificate.context("no certificate")?;
-    same("the document that was handed over", status_of(&desk, &handbook).await?, 200)?;
     Desk::of(&cluster, &leaving).get("/v1/me").await?.ok(401)?;
     cluster.admin(0)?.resume_cluster().await?;
     cluster.advance_clock(Duration::from_hours(48))?;
@@ -83,6 +90,8 @@ async fn later_holds_erasures_and_deleted_tenants_outlive_a_restore() -> Result<
         same("status", status_of(&desk, &released).await?, 404)
     })
     .await?;
+    same("the document that was handed over", status_of(&desk, &handbook).await?, 200)?;
+    same("the moved document", status_of(&desk, &moved).await?, 200)?;
     same("the held document", status_of(&desk, &evidence).await?, 200)
 }
 

@@ -34,6 +34,7 @@ mod granted;
 pub mod history;
 mod lineage;
 mod list;
+pub(crate) mod moves;
 pub(crate) mod ocr;
 pub(crate) mod portable;
 pub mod redline;
@@ -251,8 +252,13 @@ async fn patch(
 ) -> HttpResult {
     let id = key(path)?;
     let if_version = required_version(&app, &caller, id, &conditions).await?;
+    let destination = body.value.0.destination.as_ref().map(|it| it.collection.clone());
     let change = Change::Update { id, if_version, update: body.value.0 };
-    Request::update(&app, &caller, body.digests).commit(Ok((change, None))).await
+    let response = Request::update(&app, &caller, body.digests).commit(Ok((change, None))).await?;
+    if let Some(collection) = destination {
+        Box::pin(moves::journal(&app, caller.tenant, id, collection)).await;
+    }
+    Ok(response)
 }
 
 /// Delete a document with all its versions

@@ -52,6 +52,7 @@ pub fn declaration() -> Declaration {
             Export::With(log::portable()),
             Erase::With(|it| Box::pin(log::sweep(it))),
         )
+        .journaled::<documents::moves::Move>()
         .timer(documents::ocr::TIMERS)
         .retention(|it| Box::pin(log::expire(it)))
         .state(|start| {

@@ -50,22 +50,17 @@ pub(crate) struct NewRules(Policy);
 impl Journaled for NewRules {
     const KIND: &'static str = "collection";
 
-    fn repeat(self, restored: &Restored<'_>) -> serde_json::Result<Repetition> {
-        let Policy { name, legal_hold, .. } = &self.0;
+    fn repeat(self, _: &Restored<'_>) -> serde_json::Result<Repetition> {
+        let Policy { name, legal_hold, retention_days, .. } = &self.0;
         let hold = if *legal_hold { "with" } else { "without" };
-        let mut remarks = vec![format!("rules of the collection {name}, {hold} a legal hold")];
-        let before = restored.get::<Policy>(name.clone()).map(|it| it.value()).transpose()?;
-        let days = |it: &Policy| it.retention_days.filter(|_| !it.legal_hold).unwrap_or(u32::MAX);
-        if days(&self.0) < days(&before.unwrap_or_default()) {
-            remarks.push(format!(
-                "{name} now deletes after {} days: move documents that had left it before you resume",
-                days(&self.0)
-            ));
-        }
+        let retention =
+            retention_days.map(|days| format!(", retention of {days} days")).unwrap_or_default();
         Ok(Repetition {
             writes: vec![Write::put(&self.0)?],
             path: format!("/v1/collections/{name}"),
-            remarks,
+            remarks: vec![format!(
+                "rules of the collection {name}, {hold} a legal hold{retention}"
+            )],
         })
     }
 }

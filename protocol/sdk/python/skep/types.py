@@ -429,7 +429,7 @@ class BackupGroup:
     """Last log index that the state contains."""
     rows: int
     sha256: str
-    """SHA-256 of the file."""
+    """SHA-256 of the list of its chunks, or of its file in a backup without packs."""
     shard: int
     """Number of the shard; 0 is the meta group."""
     term: int
@@ -911,7 +911,7 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "audit.recorded"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "audit.recorded"]]
     secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
@@ -1510,14 +1510,15 @@ class FeedEvent:
     data: Any
     """The same as in the message to a webhook."""
     seq: int
-    """Counts the events of the tenant from 1, alike on every node."""
+    """Counts the events of the tenant from 1, alike on every node. It jumps ahead after a restore.
+    """
     timestamp: str
     type: str
     """Such as `document.created`."""
 
 
 class FeedListQuery(TypedDict, total=False):
-    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed"]] | None
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored"]] | None
     """Only events of these types"""
     after: int | None
     """Events after this `seq`; 0, the default, begins at the oldest kept"""

@@ -309,7 +309,7 @@ export interface BackupGroup {
   /** Last log index that the state contains. */
   index: number;
   rows: number;
-  /** SHA-256 of the file. */
+  /** SHA-256 of the list of its chunks, or of its file in a backup without packs. */
   sha256: string;
   /** Number of the shard; 0 is the meta group. */
   shard: number;
@@ -791,7 +791,7 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'audit.recorded')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'audit.recorded')[];
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
   secret?: string;
   url: string;
@@ -1448,7 +1448,9 @@ export type Feature =
 export interface FeedEvent {
   /** The same as in the message to a webhook. */
   data: unknown;
-  /** Counts the events of the tenant from 1, alike on every node. */
+  /**
+   * Counts the events of the tenant from 1, alike on every node. It jumps ahead after a restore.
+   */
   seq: number;
   timestamp: string;
   /** Such as `document.created`. */
@@ -1457,7 +1459,7 @@ export interface FeedEvent {
 
 export interface FeedListQuery {
   /** Only events of these types */
-  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed')[] | null | undefined;
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored')[] | null | undefined;
   /** Events after this `seq`; 0, the default, begins at the oldest kept */
   after?: number | null | undefined;
   /** Instead of `after`: the stored position of this reader */
