@@ -12,7 +12,7 @@ use raft::boxed;
 
 use super::error::BackupReadError;
 use super::keys::KeyFile;
-use super::packed::pack::Packs;
+use super::repository::Repository;
 use super::store::{SMALL_AT_ONCE, StoreError};
 use super::{BackupError, Backups, names};
 
@@ -38,7 +38,7 @@ impl Backups {
             None => self.store().await?,
         };
         let mut file = KeyFile::read(&store, map.cluster, &self.inner.settings.root).await?;
-        let name = id.path(&file.packs());
+        let name = id.path(&file.repository());
         let Some(sealed) = file.keys.encrypt(id.tenant, name.as_bytes(), content) else {
             return Ok(());
         };
@@ -55,8 +55,14 @@ impl Backups {
 }
 
 impl EntryId {
-    fn path(self, packs: &Packs) -> String {
-        format!("{}/{}-{}-{}", names::journal(packs.cluster), self.tenant, self.at.0, self.number)
+    fn path(self, repository: &Repository) -> String {
+        format!(
+            "{}/{}-{}-{}",
+            names::journal(repository.cluster),
+            self.tenant,
+            self.at.0,
+            self.number
+        )
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -67,38 +73,38 @@ impl EntryId {
 }
 
 /// All entries, in order.
-pub(super) async fn list(packs: &Packs) -> Result<Vec<EntryId>, StoreError> {
-    let names = packs.store.names(&names::journal(packs.cluster)).await?;
+pub(super) async fn list(repository: &Repository) -> Result<Vec<EntryId>, StoreError> {
+    let names = repository.store.names(&names::journal(repository.cluster)).await?;
     let mut ids: Vec<_> = names.iter().filter_map(|name| EntryId::parse(name)).collect();
     ids.sort_unstable();
     Ok(ids)
 }
 
 pub(super) async fn read(
-    packs: &Packs,
+    repository: &Repository,
     ids: Vec<EntryId>,
 ) -> Result<Vec<(EntryId, Vec<u8>)>, BackupReadError> {
     let read = |id: EntryId| async move {
-        let name = id.path(packs);
-        let sealed = packs.store.get(&name, ENTRY_BYTES_MAX).await?;
-        let content = packs.keys.decrypt(id.tenant, name.as_bytes(), &sealed);
+        let name = id.path(repository);
+        let sealed = repository.store.get(&name, ENTRY_BYTES_MAX).await?;
+        let content = repository.keys.decrypt(id.tenant, name.as_bytes(), &sealed);
         Ok((id, content.map_err(|why| BackupReadError::damaged(name, &why.to_string()))?))
     };
     stream::iter(ids).map(read).buffered(SMALL_AT_ONCE).try_collect().await
 }
 
-pub(super) async fn deleted(packs: &Packs) -> Result<Vec<TenantId>, StoreError> {
-    let names = packs.store.names(&names::deleted(packs.cluster)).await?;
+pub(super) async fn deleted(repository: &Repository) -> Result<Vec<TenantId>, StoreError> {
+    let names = repository.store.names(&names::deleted(repository.cluster)).await?;
     Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
 }
 
 /// Deletes the entries from before the earliest time that a backup has of their shard.
 pub(super) async fn prune(
-    packs: &Packs,
+    repository: &Repository,
     map: &ClusterMap,
     earliest: &BTreeMap<u32, Time>,
 ) -> Result<(), StoreError> {
-    let mut ids = list(packs).await?;
+    let mut ids = list(repository).await?;
     ids.retain(|id| earliest.get(&map.shard_of(id.tenant).0).is_some_and(|&time| id.at < time));
-    packs.store.remove_all(ids.iter().map(|id| id.path(packs)).collect()).await
+    repository.store.remove_all(ids.iter().map(|id| id.path(repository)).collect()).await
 }

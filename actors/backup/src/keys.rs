@@ -16,7 +16,7 @@ use tracing::info;
 
 use super::error::BackupReadError;
 use super::names;
-use super::packed::pack::Packs;
+use super::repository::Repository;
 use super::store::{Store, StoreError};
 
 /// Enough for millions of tenants.
@@ -99,8 +99,8 @@ impl KeyFile {
         if self.owners == self.keys.owners() { Ok(()) } else { self.write().await }
     }
 
-    pub(super) fn packs(&self) -> Packs {
-        Packs { store: self.store.clone(), cluster: self.cluster, keys: self.keys.clone() }
+    pub(super) fn repository(&self) -> Repository {
+        Repository { store: self.store.clone(), cluster: self.cluster, keys: self.keys.clone() }
     }
 
     pub(super) fn exists(&self) -> bool {

@@ -7,8 +7,8 @@ use protocol::nodes::ClusterMap;
 
 use super::error::BackupReadError;
 use super::keys::KeyFile;
-use super::packed::pack::Packs;
 use super::prune::{self, Earlier, Keep};
+use super::repository::Repository;
 use super::session::is_deleted;
 use super::store::Store;
 use super::{Inner, names};
@@ -28,7 +28,8 @@ pub(super) async fn remove(
     let cluster = map.cluster;
     // Listed first, so that the keys of a backup that begins now stay.
     let key_files = store.names(&names::keys(cluster)).await?;
-    let packs = Packs { store: store.clone(), cluster, keys: Default::default() }.list().await?;
+    let packs =
+        Repository { store: store.clone(), cluster, keys: Default::default() }.list_packs().await?;
     let mut earlier = Earlier { packs, backups: inner.backups(store, cluster).await? };
     if earlier.backups.iter().any(|it| it.id > newest) {
         return Ok(());
@@ -55,5 +56,5 @@ pub(super) async fn remove(
         .filter_map(future::ready);
     let deleted: Vec<_> = deleted.collect().await;
     file.erase(map, &deleted).await?;
-    prune::sweep(&file.packs(), map, &earlier, &kept, !deleted.is_empty()).await
+    prune::sweep(&file.repository(), map, &earlier, &kept, !deleted.is_empty()).await
 }

@@ -40,6 +40,7 @@ mod prune;
 mod reader;
 mod references;
 mod regions;
+mod repository;
 mod run;
 mod schedule;
 mod session;

@@ -12,7 +12,8 @@ use tracing::info;
 use super::error::BackupReadError;
 use super::history::{Found, Stage};
 use super::packed::catalog::Catalog;
-use super::packed::pack::{Listing, Packs};
+use super::packed::pack::Listing;
+use super::repository::Repository;
 use super::store::{Store, StoreError};
 use super::{journal, loose, names};
 
@@ -66,17 +67,17 @@ pub(super) async fn retire(
 /// Deletes the packs, blobs and entries of the journal that none of the `kept` backups needs. `has_erased` says that a
 /// tenant has just lost its key.
 pub(super) async fn sweep(
-    packs: &Packs,
+    repository: &Repository,
     map: &ClusterMap,
     earlier: &Earlier,
     kept: &[Found],
     has_erased: bool,
 ) -> Result<(), BackupReadError> {
     if let Some(damaged) = kept.iter().find(|it| it.facts.is_none()) {
-        let name = names::manifest(packs.cluster, damaged.id);
+        let name = names::manifest(repository.cluster, damaged.id);
         return Err(BackupReadError::damaged(name, "the content that it needs is unknown"));
     }
-    let earliest = sweep_packs(packs, earlier, kept).await?;
+    let earliest = sweep_packs(repository, earlier, kept).await?;
     let without_packs = |all: &[Found]| -> Vec<BackupId> {
         all.iter()
             .filter(|it| it.facts.is_some_and(|it| it.packed.is_none()))
@@ -85,10 +86,10 @@ pub(super) async fn sweep(
     };
     let loose = without_packs(kept);
     if loose.is_empty() {
-        packs.store.remove_folder(&names::blobs(packs.cluster)).await?;
-        journal::prune(packs, map, &earliest).await?;
+        repository.store.remove_folder(&names::blobs(repository.cluster)).await?;
+        journal::prune(repository, map, &earliest).await?;
     } else if has_erased || loose != without_packs(&earlier.backups) {
-        loose::sweep::sweep(packs, map, &loose).await?;
+        loose::sweep::sweep(repository, map, &loose).await?;
     }
     Ok(())
 }
@@ -96,7 +97,7 @@ pub(super) async fn sweep(
 /// A backup uses its own packs and those of its base, so only the catalogs of backups whose base is gone are read.
 /// Returns the earliest time that they have of each group.
 async fn sweep_packs(
-    packs: &Packs,
+    repository: &Repository,
     earlier: &Earlier,
     kept: &[Found],
 ) -> Result<BTreeMap<u32, Time>, BackupReadError> {
@@ -114,10 +115,10 @@ async fn sweep_packs(
             continue;
         };
         // The late manifest of a former leader may name another catalog than the one that this node has seen.
-        let files = packs.store.names(&names::folder(packs.cluster, *id)).await?;
+        let files = repository.store.names(&names::folder(repository.cluster, *id)).await?;
         let others = files.iter().filter_map(|name| names::hash_of_catalog(name));
         for sha256 in BTreeSet::from_iter(others.chain([packed.catalog])) {
-            let catalog = Catalog::read(packs, *id, sha256).await?;
+            let catalog = Catalog::read(repository, *id, sha256).await?;
             for pack in catalog.packs() {
                 unused.remove(&pack.name);
             }
@@ -128,7 +129,10 @@ async fn sweep_packs(
         }
     }
     raft::failpoint::hit("prune-packs");
-    packs.store.remove_all(unused.keys().map(|&name| packs.path(name)).collect()).await?;
-    packs.store.remove_partial(&names::packs(packs.cluster)).await?;
+    repository
+        .store
+        .remove_all(unused.keys().map(|&name| repository.pack_path(name)).collect())
+        .await?;
+    repository.store.remove_partial(&names::packs(repository.cluster)).await?;
     Ok(earliest)
 }

@@ -21,7 +21,8 @@ use super::keys::{self, KeyFile};
 use super::location::BackupLocation;
 use super::manifest::{self, Manifest};
 use super::packed::catalog::Catalog;
-use super::packed::pack::{Item, Packs};
+use super::packed::pack::Item;
+use super::repository::Repository;
 use super::store::Store;
 use super::{BlobSet, loose, names, packed};
 
@@ -31,7 +32,7 @@ const LOOSE_AT_ONCE: usize = 16;
 /// A backup that has a manifest.
 #[derive(Debug)]
 pub struct BackupReader {
-    pub(super) packs: Packs,
+    pub(super) repository: Repository,
     manifest: Manifest,
     /// Empty in a backup without packs.
     pub(super) catalog: Catalog,
@@ -138,12 +139,12 @@ impl BackupReader {
             );
             return Err(BackupReadError::None(why));
         }
-        let packs = file.packs();
+        let repository = file.repository();
         let catalog = match manifest.packed {
-            Some(packed) => Catalog::read(&packs, backup, packed.catalog).await?,
+            Some(packed) => Catalog::read(&repository, backup, packed.catalog).await?,
             None => Catalog::default(),
         };
-        Ok(Self { packs, manifest, catalog, progress: Progress::default() })
+        Ok(Self { repository, manifest, catalog, progress: Progress::default() })
     }
 
     #[must_use]
@@ -168,11 +169,12 @@ impl BackupReader {
         let label = self.manifest.label(group);
         let (state, found) = if let Some(packed) = self.catalog.groups.get(&group.group) {
             let state =
-                packed::read::state(&self.packs, packed, label, staging, &self.progress).await?;
+                packed::read::state(&self.repository, packed, label, staging, &self.progress)
+                    .await?;
             let found = Summary { digest: state.machine().digest_of_totals(), ..state.summary() };
             (state, found)
         } else {
-            let state = loose::read::state(&self.packs, label, staging).await?;
+            let state = loose::read::state(&self.repository, label, staging).await?;
             self.progress.add(group.bytes);
             let found = state.summary();
             (state, found)
@@ -194,14 +196,17 @@ impl BackupReader {
         group: &manifest::Group,
         wanted: &BlobSet,
     ) -> Result<BoxStream<'_, Result<Vec<Item>, BackupReadError>>, BackupReadError> {
-        let packs = &self.packs;
+        let repository = &self.repository;
         if let Some(packed) = self.catalog.groups.get(&group.group) {
-            let chosen = packed::read::packs_with(packs, packed, wanted).await;
-            return Ok(packed::read::read_all(packs, chosen).map_ok(|(_, items)| items).boxed());
+            let chosen = packed::read::packs_with(repository, packed, wanted).await;
+            return Ok(packed::read::read_all(repository, chosen)
+                .map_ok(|(_, items)| items)
+                .boxed());
         }
-        let listed = loose::read::list(packs, self.manifest.label(group), group).await?;
+        let listed = loose::read::list(repository, self.manifest.label(group), group).await?;
         let read = move |(tenant, digest, bytes)| async move {
-            let (content, _) = loose::read::blob(packs, tenant, Blob::plain(digest, bytes)).await?;
+            let (content, _) =
+                loose::read::blob(repository, tenant, Blob::plain(digest, bytes)).await?;
             Ok((tenant, digest, content))
         };
         let reads = stream::iter(&listed & wanted).map(read).buffer_unordered(LOOSE_AT_ONCE);
@@ -213,7 +218,7 @@ impl BackupReader {
     /// The entries of the journal in this location, in order. The backup may have some of their changes.
     #[boxed]
     pub async fn journal(&self) -> Result<Vec<EntryId>, BackupReadError> {
-        let mut ids = journal::list(&self.packs).await?;
+        let mut ids = journal::list(&self.repository).await?;
         ids.retain(|id| !self.is_left_out(id.tenant));
         Ok(ids)
     }
@@ -223,29 +228,29 @@ impl BackupReader {
         &self,
         ids: Vec<EntryId>,
     ) -> Result<Vec<(EntryId, Vec<u8>)>, BackupReadError> {
-        journal::read(&self.packs, ids).await
+        journal::read(&self.repository, ids).await
     }
 
     /// The tenants that the cluster has deleted at any time.
     #[boxed]
     pub async fn deleted_tenants(&self) -> Result<BTreeSet<TenantId>, BackupReadError> {
-        let (_, erased) = self.packs.keys.changes();
-        Ok(journal::deleted(&self.packs).await?.into_iter().chain(erased).collect())
+        let (_, erased) = self.repository.keys.changes();
+        Ok(journal::deleted(&self.repository).await?.into_iter().chain(erased).collect())
     }
 
     /// The tenants that have keys in this location.
     #[must_use]
     pub fn tenants(&self) -> Vec<TenantId> {
-        self.packs.keys.tenants()
+        self.repository.keys.tenants()
     }
 
     /// Makes this reader treat tenants as erased. The location stays as it is.
     pub fn leave_out(&self, map: &ClusterMap, tenants: &[TenantId]) {
-        keys::forget(&self.packs.keys, map, tenants);
+        keys::forget(&self.repository.keys, map, tenants);
     }
 
     #[must_use]
     pub fn is_left_out(&self, tenant: TenantId) -> bool {
-        self.packs.keys.is_erased(tenant)
+        self.repository.keys.is_erased(tenant)
     }
 }

@@ -91,11 +91,13 @@ pub(super) async fn run(
 ) -> Result<Manifest, RunError> {
     let cluster = map.cluster;
     let keys = KeyFile::read(store, cluster, &inner.settings.root).await.map_err(RunError::Keys)?;
-    let packs = keys.packs();
-    let mut earlier =
-        Earlier { backups: inner.backups(store, cluster).await?, packs: packs.list().await? };
+    let repository = keys.repository();
+    let mut earlier = Earlier {
+        backups: inner.backups(store, cluster).await?,
+        packs: repository.list_packs().await?,
+    };
     earlier.backups.retain(|it| it.id != backup);
-    let deleted = journal::deleted(&packs).await?.into_iter().collect();
+    let deleted = journal::deleted(&repository).await?.into_iter().collect();
     let mut run = Run::new(Session { inner, map, keys, deleted }, backup, &earlier).await?;
     let manifest = Box::pin(run.write(&scope)).await?;
     let has_erased = run.session.erase_deleted(run.missing, scope.region()).await?;
@@ -110,7 +112,7 @@ pub(super) async fn run(
     let pruned = async {
         kept = prune::retire(store, cluster, &earlier.backups, keep).await?;
         let new = Found { id: backup, stage: Stage::Written, facts: Some(Facts::of(&manifest)) };
-        prune::sweep(&packs, map, &earlier, &[&kept[..], &[new]].concat(), has_erased).await
+        prune::sweep(&repository, map, &earlier, &[&kept[..], &[new]].concat(), has_erased).await
     };
     if let Err(why) = pruned.await {
         warn!(%backup, %why, "old backups not removed");
@@ -136,7 +138,7 @@ async fn verify(
     let source =
         BackupReader::open(store, written.cluster, written.backup, &inner.settings.root).await?;
     if written.packed.is_some() {
-        packed::read::check_new(&source.packs, written.backup, &source.catalog).await?;
+        packed::read::check_new(&source.repository, written.backup, &source.catalog).await?;
     } else {
         source.verify(&inner.host.staging_dir(), ModelFiles::Required).await?;
     }
@@ -152,9 +154,9 @@ impl<'a> Run<'a> {
         let mut reusable = None;
         if session.map.protocol_version >= ProtocolRange::PACKS && !raft::failpoint::is_off("packs")
         {
-            let packs = session.keys.packs();
+            let repository = session.keys.repository();
             reusable =
-                Some(Reusable::find(&packs, backup, &earlier.backups, &earlier.packs).await?);
+                Some(Reusable::find(&repository, backup, &earlier.backups, &earlier.packs).await?);
         }
         let (catalog, groups, lost, missing) = Default::default();
         Ok(Self { session, backup, reusable, catalog, groups, lost, missing })
@@ -164,7 +166,7 @@ impl<'a> Run<'a> {
     async fn write(&mut self, scope: &Scope) -> Result<Manifest, RunError> {
         let Session { inner, map, .. } = self.session;
         let backup = self.backup;
-        let packs = self.session.keys.packs();
+        let repository = self.session.keys.repository();
         let started_at = clock::now();
         let parts = if let Scope::Cluster { parts } = scope { parts.as_slice() } else { &[] };
         self.lost.extend(parts.iter().flat_map(|saved| saved.lost.iter().cloned()));
@@ -182,7 +184,7 @@ impl<'a> Run<'a> {
         self.groups.sort_by_key(|group| group.group);
         let (format, packed) = match &self.reusable {
             Some(reusable) => {
-                let catalog = self.catalog.write(&packs, backup).await?;
+                let catalog = self.catalog.write(&repository, backup).await?;
                 (manifest::FORMAT, Some(Packed { catalog, base: reusable.base_of(&self.catalog) }))
             }
             None if self.session.encryption().is_some() => (manifest::LOOSE_FORMAT, None),
@@ -207,7 +209,10 @@ impl<'a> Run<'a> {
             let meta = inner.host.group(GroupId::META).ok_or(RunError::NotLeader)?;
             meta.wait_read_index().await.map_err(|_| RunError::NotLeader)?;
         }
-        packs.store.put(&names::manifest(map.cluster, backup), manifest.seal()?.into()).await?;
+        repository
+            .store
+            .put(&names::manifest(map.cluster, backup), manifest.seal()?.into())
+            .await?;
         Ok(manifest)
     }
 
@@ -234,7 +239,7 @@ impl<'a> Run<'a> {
             }
             tokio::time::sleep(PAUSE).await;
             if let Some(reusable) = &mut self.reusable {
-                reusable.adopt(&self.session.keys.packs().list().await?).await?;
+                reusable.adopt(&self.session.keys.repository().list_packs().await?).await?;
             }
         }
         Box::pin(self.attempt(label, &vanished)).await
@@ -262,9 +267,11 @@ impl<'a> Run<'a> {
             Box::pin(packed::write::group(session, reusable, label, snapshot)).await?;
         let lost = confirm(lost)?;
         if !lost.is_empty() {
-            let (packs, staging) = (session.keys.packs(), session.inner.host.staging_dir());
+            let (repository, staging) =
+                (session.keys.repository(), session.inner.host.staging_dir());
             let state =
-                packed::read::state(&packs, &group, label, &staging, &Progress::default()).await?;
+                packed::read::state(&repository, &group, label, &staging, &Progress::default())
+                    .await?;
             self.lost.extend(references::owners(&Arc::new(state.machine().clone()), &lost).await?);
         }
         self.missing.extend(&group.missing);

@@ -12,7 +12,7 @@ use raft::backup::{BackupFileId, FileError, State, StateReader};
 use tokio::sync::mpsc;
 
 use crate::error::BackupReadError;
-use crate::packed::pack::Packs;
+use crate::repository::Repository;
 use crate::{BlobSet, manifest, names};
 
 /// Pieces of a file that wait to be decoded.
@@ -22,7 +22,7 @@ const LIST_BYTES_MAX: u64 = 2 << 30;
 
 /// Reads the state of a group into a temporary file in `dir`.
 pub(crate) async fn state(
-    Packs { store, keys, .. }: &Packs,
+    Repository { store, keys, .. }: &Repository,
     label: BackupFileId,
     dir: &Path,
 ) -> Result<State, BackupReadError> {
@@ -49,7 +49,7 @@ pub(crate) async fn state(
 
 /// The content of a blob, and its key if it is encrypted.
 pub(crate) async fn blob(
-    Packs { store, keys, cluster }: &Packs,
+    Repository { store, keys, cluster }: &Repository,
     tenant: TenantId,
     blob: Blob,
 ) -> Result<(Bytes, Option<KeyId>), BackupReadError> {
@@ -70,7 +70,7 @@ pub(crate) async fn blob(
 
 /// The blobs of a group, without those of erased tenants.
 pub(crate) async fn list(
-    Packs { store, keys, .. }: &Packs,
+    Repository { store, keys, .. }: &Repository,
     label: BackupFileId,
     group: &manifest::Group,
 ) -> Result<BlobSet, BackupReadError> {

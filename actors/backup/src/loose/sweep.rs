@@ -9,17 +9,17 @@ use tracing::info;
 use super::read;
 use crate::error::BackupReadError;
 use crate::manifest::Manifest;
-use crate::packed::pack::Packs;
+use crate::repository::Repository;
 use crate::store::Store;
 use crate::{history, names};
 
 /// Deletes the blobs that none of the `kept` backups refers to.
 pub(crate) async fn sweep(
-    location: &Packs,
+    repository: &Repository,
     map: &ClusterMap,
     kept: &[BackupId],
 ) -> Result<(), BackupReadError> {
-    let &Packs { ref store, cluster, .. } = location;
+    let &Repository { ref store, cluster, .. } = repository;
     let mut manifests = Vec::new();
     for &backup in kept {
         manifests.push(history::manifest(store, cluster, backup).await?);
@@ -30,7 +30,7 @@ pub(crate) async fn sweep(
         tenants.entry(map.group_of_blobs(tenant)).or_default().push(tenant);
     }
     for (group, tenants) in tenants {
-        let needed = needed(location, &manifests, group).await?;
+        let needed = needed(repository, &manifests, group).await?;
         for tenant in tenants {
             sweep_tenant(store, map, tenant, &needed).await?;
         }
@@ -43,14 +43,14 @@ type Needed = BTreeSet<(TenantId, Digest)>;
 
 /// The blobs of one group that the remaining backups reference.
 async fn needed(
-    location: &Packs,
+    repository: &Repository,
     manifests: &[Manifest],
     group: GroupId,
 ) -> Result<Needed, BackupReadError> {
     let mut needed = Needed::new();
     for manifest in manifests {
         for of in manifest.groups.iter().filter(|of| of.group == group.0) {
-            let listed = read::list(location, manifest.label(of), of).await?;
+            let listed = read::list(repository, manifest.label(of), of).await?;
             needed.extend(listed.into_iter().map(|(tenant, digest, _)| (tenant, digest)));
         }
     }

@@ -27,11 +27,11 @@ pub(crate) async fn group(
     label: BackupFileId,
     snapshot: GroupSnapshot,
 ) -> Result<(manifest::Group, BlobSet, Arc<StateMachine>), RunError> {
-    let location = session.keys.packs();
+    let repository = session.keys.repository();
     let index = snapshot.index();
     let name = names::group(label);
     let mut writing = StateWriter::new(label, snapshot, session.encryption().cloned());
-    let mut file = location.store.writer(&name);
+    let mut file = repository.store.writer(&name);
     while let Some(bytes) = writing.next().await? {
         session.inner.host.pace(bytes.len()).await;
         file.put(bytes).await?;
@@ -40,7 +40,7 @@ pub(crate) async fn group(
     let written = writing.written();
     drop(writing);
     session.keys.write_new().await.map_err(RunError::Keys)?;
-    let state = read::state(&location, label, &session.inner.host.staging_dir()).await?;
+    let state = read::state(&repository, label, &session.inner.host.staging_dir()).await?;
     let summary = state.summary();
     let found = FileSummary { bytes: summary.bytes, sha256: summary.sha256 };
     if Some(found) != written || summary.index != index {
@@ -49,7 +49,7 @@ pub(crate) async fn group(
     let machine = Arc::new(state.machine().clone());
     let named = references::blobs(&machine).await?;
     let lost = back_up_blobs(session, label, &named).await?;
-    let blobs = write_list(&location.store, label, &(&named - &lost), lost.len() as u64).await?;
+    let blobs = write_list(&repository.store, label, &(&named - &lost), lost.len() as u64).await?;
     Ok((manifest::Group::new(label.group, &summary, blobs), lost, machine))
 }
 
@@ -78,11 +78,11 @@ async fn back_up_blob(
     blob: Blob,
 ) -> Result<(), RunError> {
     let BackupFileId { cluster, group, .. } = label;
-    let location = session.keys.packs();
-    let read = || read::blob(&location, tenant, blob);
+    let repository = session.keys.repository();
+    let read = || read::blob(&repository, tenant, blob);
     let mut earlier = None;
     match read().await {
-        Ok((_, key)) if key == location.keys.newest(tenant) => return Ok(()),
+        Ok((_, key)) if key == repository.keys.newest(tenant) => return Ok(()),
         Ok((content, _)) => earlier = Some(content),
         Err(BackupReadError::Store(StoreError::Gone(_))) => {}
         Err(error) if error.is_refusal() => {
@@ -99,7 +99,7 @@ async fn back_up_blob(
     let encrypted =
         session.encryption().and_then(|it| it.encrypt(tenant, &blob.digest.0, &content));
     let stored = encrypted.map_or(content, Bytes::from);
-    location.store.put(&names::blob(cluster, tenant, blob.digest), stored).await?;
+    repository.store.put(&names::blob(cluster, tenant, blob.digest), stored).await?;
     read().await?;
     Ok(())
 }

@@ -7,8 +7,9 @@ use protocol::{BackupId, Digest, TenantId, Time, codec};
 use raft::backup::Head;
 use serde::{Deserialize, Serialize};
 
-use super::pack::{Kind, Pack, Packs, ZSTD_LEVEL};
+use super::pack::{Kind, Pack, ZSTD_LEVEL};
 use crate::error::BackupReadError;
+use crate::repository::Repository;
 use crate::{manifest, names};
 
 /// Enough for ten million packs.
@@ -40,16 +41,17 @@ pub(crate) struct PackedGroup {
 
 impl Catalog {
     pub(crate) async fn read(
-        packs: &Packs,
+        repository: &Repository,
         backup: BackupId,
         sha256: Digest,
     ) -> Result<Self, BackupReadError> {
-        let name = names::catalog(packs.cluster, backup, sha256);
-        let sealed = packs.store.get(&name, BYTES_MAX).await?;
+        let name = names::catalog(repository.cluster, backup, sha256);
+        let sealed = repository.store.get(&name, BYTES_MAX).await?;
         if Digest::of(&sealed) != sha256 {
             return Err(BackupReadError::damaged(name, "its SHA-256 differs"));
         }
-        let compressed = packs.keys.decrypt(TenantId::CLUSTER, &backup.0.to_le_bytes(), &sealed);
+        let compressed =
+            repository.keys.decrypt(TenantId::CLUSTER, &backup.0.to_le_bytes(), &sealed);
         let json = compressed.ok().and_then(|it| zstd::decode_all(&it[..]).ok());
         let catalog = json.and_then(|json| serde_json::from_slice(&json).ok());
         catalog.ok_or_else(|| BackupReadError::damaged(name, "its key is unknown"))
@@ -58,17 +60,21 @@ impl Catalog {
     /// Returns the hash of the object.
     pub(crate) async fn write(
         &self,
-        packs: &Packs,
+        repository: &Repository,
         backup: BackupId,
     ) -> Result<Digest, BackupReadError> {
         let json = serde_json::to_vec(self).map_err(BackupReadError::broken)?;
         let compressed =
             zstd::bulk::compress(&json, ZSTD_LEVEL).map_err(BackupReadError::broken)?;
         // The cluster is never erased.
-        let sealed = packs.keys.encrypt(TenantId::CLUSTER, &backup.0.to_le_bytes(), &compressed);
+        let sealed =
+            repository.keys.encrypt(TenantId::CLUSTER, &backup.0.to_le_bytes(), &compressed);
         let sealed = sealed.unwrap_or_default();
         let sha256 = Digest::of(&sealed);
-        packs.store.put(&names::catalog(packs.cluster, backup, sha256), sealed.into()).await?;
+        repository
+            .store
+            .put(&names::catalog(repository.cluster, backup, sha256), sealed.into())
+            .await?;
         Ok(sha256)
     }
 

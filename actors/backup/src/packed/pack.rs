@@ -10,13 +10,14 @@ use std::fmt;
 use base::clock;
 use bytes::Bytes;
 use encryption::Keyring;
-use protocol::{BackupId, ClusterId, Digest, GroupId, TenantId, Time, codec};
+use protocol::{BackupId, Digest, GroupId, TenantId, Time, codec};
 use raft::backup::BackupKeys;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{BackupReadError, computed};
 use crate::names;
-use crate::store::{Store, StoreError};
+use crate::repository::Repository;
+use crate::store::StoreError;
 
 const MAGIC: &[u8; 8] = b"skeppack";
 const HEAD_BYTES: usize = MAGIC.len() + 4;
@@ -74,25 +75,17 @@ pub(super) struct Section {
     pub(super) items: Vec<(Digest, u64)>,
 }
 
-/// The packs of a cluster in one location.
-#[derive(Clone, Debug)]
-pub(crate) struct Packs {
-    pub(crate) store: Store,
-    pub(crate) cluster: ClusterId,
-    pub(crate) keys: BackupKeys,
-}
-
-impl Packs {
-    pub(crate) async fn list(&self) -> Result<Listing, StoreError> {
+impl Repository {
+    pub(crate) async fn list_packs(&self) -> Result<Listing, StoreError> {
         let found = self.store.sizes(&names::packs(self.cluster)).await?.into_iter();
         Ok(found.filter_map(|(name, bytes)| Some((PackName::parse(&name)?, bytes))).collect())
     }
 
-    pub(crate) fn path(&self, name: PackName) -> String {
+    pub(crate) fn pack_path(&self, name: PackName) -> String {
         format!("{}/{name}", names::packs(self.cluster))
     }
 
-    pub(super) async fn write(
+    pub(super) async fn write_pack(
         &self,
         name: PackName,
         items: Vec<Item>,
@@ -102,26 +95,29 @@ impl Packs {
         let sealed =
             sealed.ok_or_else(|| BackupReadError::Broken(format!("{name} cannot be encoded")))?;
         let pack = Pack::of(name, &sealed);
-        self.store.put(&self.path(name), sealed.into()).await?;
+        self.store.put(&self.pack_path(name), sealed.into()).await?;
         Ok(pack)
     }
 
     /// Reads and checks a whole pack. The items of erased tenants are left out.
-    pub(crate) async fn read(&self, name: PackName) -> Result<(Pack, Vec<Item>), BackupReadError> {
-        let sealed = self.store.get(&self.path(name), BYTES_MAX).await?;
+    pub(crate) async fn read_pack(
+        &self,
+        name: PackName,
+    ) -> Result<(Pack, Vec<Item>), BackupReadError> {
+        let sealed = self.store.get(&self.pack_path(name), BYTES_MAX).await?;
         let pack = Pack::of(name, &sealed);
         let keys = self.keys.clone();
         let items = computed(move || open(&keys, name, &sealed)).await?;
-        Ok((pack, items.ok_or_else(|| self.damaged(name))?))
+        Ok((pack, items.ok_or_else(|| self.damaged_pack(name))?))
     }
 
-    pub(super) async fn index(&self, pack: Pack) -> Result<Vec<Section>, BackupReadError> {
-        let start = self.store.start_of(&self.path(pack.name), pack.index_end).await?;
-        index(&self.keys, pack.name, &start).ok_or_else(|| self.damaged(pack.name))
+    pub(super) async fn pack_index(&self, pack: Pack) -> Result<Vec<Section>, BackupReadError> {
+        let start = self.store.start_of(&self.pack_path(pack.name), pack.index_end).await?;
+        index(&self.keys, pack.name, &start).ok_or_else(|| self.damaged_pack(pack.name))
     }
 
-    pub(super) fn damaged(&self, name: PackName) -> BackupReadError {
-        BackupReadError::damaged(self.path(name), "it was changed or cut off")
+    pub(super) fn damaged_pack(&self, name: PackName) -> BackupReadError {
+        BackupReadError::damaged(self.pack_path(name), "it was changed or cut off")
     }
 }
 

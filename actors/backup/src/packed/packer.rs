@@ -12,9 +12,10 @@ use raft::NodeHost;
 use raft::backup::BackupFileId;
 use tokio::task::JoinSet;
 
-use super::pack::{AT_ONCE, CONTENT_BYTES, ITEMS_MAX, Item, Kind, Pack, PackName, Packs};
+use super::pack::{AT_ONCE, CONTENT_BYTES, ITEMS_MAX, Item, Kind, Pack, PackName};
 use crate::error::{BackupReadError, RunError};
 use crate::keys::KeyFile;
+use crate::repository::Repository;
 use crate::{BlobSet, Inner, loose};
 
 /// Blobs of one pack that are read at a time. They may be on another node.
@@ -47,7 +48,7 @@ pub(super) struct Written {
 #[derive(Clone)]
 struct Target {
     label: BackupFileId,
-    packs: Packs,
+    repository: Repository,
     host: Arc<NodeHost>,
     blobs: Blobs,
 }
@@ -55,7 +56,8 @@ struct Target {
 impl<'a> Packer<'a> {
     pub(super) fn new(inner: &Inner, key_file: &'a mut KeyFile, label: BackupFileId) -> Self {
         let host = Arc::clone(&inner.host);
-        let target = Target { label, packs: key_file.packs(), host, blobs: inner.blobs.clone() };
+        let target =
+            Target { label, repository: key_file.repository(), host, blobs: inner.blobs.clone() };
         let (open, running, written) = Default::default();
         Self { target, key_file, open, running, written }
     }
@@ -128,7 +130,7 @@ impl Target {
             }
         }
         if !items.is_empty() {
-            let pack = self.packs.write(name, items).await?;
+            let pack = self.repository.write_pack(name, items).await?;
             raft::failpoint::hit("backup-pack");
             self.host.pace(pack.bytes as usize).await;
             written.packs.push(pack);
@@ -144,7 +146,7 @@ impl Target {
             Err(BlobError::Lost(_)) => {}
             Err(cause) => return Err(RunError::Blob { tenant, group, cause }),
         }
-        match Box::pin(loose::read::blob(&self.packs, tenant, blob)).await {
+        match Box::pin(loose::read::blob(&self.repository, tenant, blob)).await {
             Err(error) if error.is_refusal() => Ok(None),
             read => Ok(Some(read?.0)),
         }

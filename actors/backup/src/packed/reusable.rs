@@ -9,9 +9,10 @@ use protocol::{BackupId, GroupId, Time};
 use tracing::{error, warn};
 
 use super::catalog::{Catalog, PackedGroup};
-use super::pack::{AT_ONCE, Listing, Pack, PackName, Packs};
+use super::pack::{AT_ONCE, Listing, Pack, PackName};
 use crate::error::BackupReadError;
 use crate::history::{Found, Stage};
+use crate::repository::Repository;
 
 const DAY_MS: u64 = 86_400_000;
 /// With at least one backup a day, every pack is read again within this time.
@@ -22,7 +23,7 @@ const REQUEST_BYTES: u64 = 128 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Reusable {
-    packs: Packs,
+    repository: Repository,
     backup: BackupId,
     base: Option<(BackupId, Catalog)>,
     unfinished: BTreeSet<BackupId>,
@@ -33,17 +34,17 @@ pub(crate) struct Reusable {
 impl Reusable {
     /// `earlier` and `listing` are the other backups and the packs in the location.
     pub(crate) async fn find(
-        packs: &Packs,
+        repository: &Repository,
         backup: BackupId,
         earlier: &[Found],
         listing: &Listing,
     ) -> Result<Self, BackupReadError> {
         let unfinished = earlier.iter().filter(|it| it.stage != Stage::Complete).map(|it| it.id);
         let unfinished = unfinished.chain([backup]).collect();
-        let base = base(packs, earlier).await?;
+        let base = base(repository, earlier).await?;
         let of_base = Vec::from_iter(base.iter().flat_map(|(_, catalog)| catalog.packs()));
         let known = of_base.iter().map(|&pack| (pack.name, Some(pack))).collect();
-        let mut reusable = Self { packs: packs.clone(), backup, base, unfinished, known };
+        let mut reusable = Self { repository: repository.clone(), backup, base, unfinished, known };
         let (listed, suspect): (Vec<_>, Vec<_>) =
             of_base.into_iter().partition(|pack| listing.get(&pack.name) == Some(&pack.bytes));
         let checked = due(listed, clock::now()).into_iter().chain(suspect);
@@ -60,8 +61,9 @@ impl Reusable {
     }
 
     async fn check(&mut self, names: Vec<PackName>) -> Result<(), BackupReadError> {
-        let packs = &self.packs.clone();
-        let read = |name| async move { (name, packs.read(name).await.map(|(pack, _)| pack)) };
+        let repository = &self.repository.clone();
+        let read =
+            |name| async move { (name, repository.read_pack(name).await.map(|(pack, _)| pack)) };
         let mut reads = stream::iter(names).map(read).buffer_unordered(AT_ONCE);
         while let Some((name, read)) = reads.next().await {
             let pack = self.unless_damaged(name, read)?;
@@ -114,14 +116,14 @@ impl Reusable {
 }
 
 async fn base(
-    packs: &Packs,
+    repository: &Repository,
     earlier: &[Found],
 ) -> Result<Option<(BackupId, Catalog)>, BackupReadError> {
     let mut complete = earlier.iter().rev().filter(|it| it.stage == Stage::Complete);
     let Some((id, packed)) = complete.find_map(|it| Some((it.id, it.facts?.packed?))) else {
         return Ok(None);
     };
-    match Catalog::read(packs, id, packed.catalog).await {
+    match Catalog::read(repository, id, packed.catalog).await {
         Err(error) if error.is_refusal() => {
             warn!(%error, "last backup is unusable; this backup stores everything again");
             Ok(None)

@@ -17,10 +17,11 @@ use raft::node::group_snapshot::GroupSnapshot;
 
 use super::catalog::PackedGroup;
 use super::chunks::{Chunk, bytes_of};
-use super::pack::{CONTENT_BYTES, ITEMS_MAX, ItemId, Kind, Pack, Packs, Section};
+use super::pack::{CONTENT_BYTES, ITEMS_MAX, ItemId, Kind, Pack, Section};
 use super::packer::{NewItem, Packer, Written};
 use super::reusable::Reusable;
 use crate::error::{RunError, computed};
+use crate::repository::Repository;
 use crate::session::Session;
 use crate::{BlobSet, manifest};
 
@@ -46,10 +47,10 @@ pub(crate) async fn group(
     {
         return Ok((group, BlobSet::new()));
     }
-    let packs = session.keys.packs();
+    let repository = session.keys.repository();
     let mut packer = Packer::new(session.inner, &mut session.keys, label);
-    let items = Items::read(&packs, reusable, label.group).await?;
-    let scan = Scan::new(label.group, packs.keys.clone(), items);
+    let items = Items::read(&repository, reusable, label.group).await?;
+    let scan = Scan::new(label.group, repository.keys.clone(), items);
     let Scan { survey, mut items, chunks, bytes, mut blobs, .. } =
         *scan.run(&snapshot, &mut packer).await?;
     drop(snapshot);
@@ -62,7 +63,7 @@ pub(crate) async fn group(
     let (kept, replaced) =
         items.sort_out(|pack| sparing.is_some() && !reusable.is_adopted(pack.name));
     for number in replaced {
-        items.copy(number, &packs, reusable, &mut packer).await?;
+        items.copy(number, &repository, reusable, &mut packer).await?;
     }
     if !has_list {
         packer.add(NewItem::Given(Kind::Rows, (TenantId::CLUSTER, sha256, chunks.into()))).await?;
@@ -146,16 +147,16 @@ enum Use {
 
 impl Items {
     async fn read(
-        packs: &Packs,
+        repository: &Repository,
         reusable: &mut Reusable,
         group: GroupId,
     ) -> Result<Self, RunError> {
         let mut items = Self::default();
-        let read = |pack| async move { (pack, packs.index(pack).await) };
+        let read = |pack| async move { (pack, repository.pack_index(pack).await) };
         let mut reads = stream::iter(reusable.of(group)).map(read).buffered(INDEXES_AT_ONCE);
         while let Some((pack, read)) = reads.next().await {
             if let Some(sections) = reusable.unless_damaged(pack.name, read)? {
-                let keys = packs.keys.clone();
+                let keys = repository.keys.clone();
                 items = computed(move || items.with(pack, &sections, &keys)).await?;
             }
         }
@@ -209,13 +210,13 @@ impl Items {
     async fn copy(
         &self,
         number: u32,
-        packs: &Packs,
+        repository: &Repository,
         reusable: &mut Reusable,
         packer: &mut Packer<'_>,
     ) -> Result<(), RunError> {
         let name = self.packs[number as usize].pack.name;
-        let read = reusable.unless_damaged(name, packs.read(name).await)?;
-        let (_, items) = read.ok_or_else(|| RunError::Unusable(packs.path(name)))?;
+        let read = reusable.unless_damaged(name, repository.read_pack(name).await)?;
+        let (_, items) = read.ok_or_else(|| RunError::Unusable(repository.pack_path(name)))?;
         for (owner, digest, content) in items {
             if self.places.get(&(owner, digest)) == Some(&Place::Used(number)) {
                 // A slice would keep the whole pack in memory.
