@@ -81,6 +81,8 @@ async fn later_holds_erasures_and_deleted_tenants_outlive_a_restore() -> Result<
     }
     let desk = Desk::of(&cluster, &home);
     planted.is_on_no_route(&desk).await?;
+    let changed = desk.get("/v1/events?types=document.changed&order=desc").await?.ok(200)?;
+    same("the last change", text(&changed["data"][0]["data"], "id")?, moved.clone())?;
     desk.get("/v1/users/author").await?.problem(404, "not_found")?;
     desk.client()?.erasure(&erasure).await?.body.certificate.context("no certificate")?;
     Desk::of(&cluster, &leaving).get("/v1/me").await?.ok(401)?;

@@ -1,7 +1,7 @@
 //! Moves between collections in the journal. Without them, a restore would take a document out of its legal hold.
 
 use protocol::TenantId;
-use protocol::documents::{Document, ExternalId, Policy};
+use protocol::documents::{Document, ExternalId, Happening, Policy};
 use protocol::id::DocumentId;
 use protocol::records::{RecordKey, Transaction, Write};
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,7 @@ impl Journaled for Move {
             }
         }
         repetition.writes.push(Write::put(&document)?);
+        repetition.writes.extend(document.event(Happening::Changed, restored.protocol));
         Ok(repetition)
     }
 }
