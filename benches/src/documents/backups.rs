@@ -92,7 +92,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     }
     // Memory that the load has freed would hide that of a backup.
     node.skep.end(0).await?;
-    start(&mut node).await?;
+    node.skep.start_again(0)?;
+    node.skep.wait_ready(0, START_TIMEOUT).await?;
     let pid = node.pid()?;
     cpu::wait_quiet(|| cpu::used_ms(&[pid])).await?;
     let idle = (pid, memory(pid, "RssAnon:")?);
@@ -122,16 +123,27 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     let restored =
         async { restore.wait().await?.success().then_some(()).context("the restore has failed") };
     report.measure("restore", REQUESTS_MAX, process, restored).await?;
-    start(&mut node).await?;
-    ensure!(node.read_some(SAMPLES).await? == before, "the restored documents differ");
+    let after = timeout(START_TIMEOUT, read_restored(&node))
+        .await
+        .context("the restored node does not answer")?;
+    ensure!(after? == before, "the restored documents differ");
     report.table.print();
-    node.skep.stop().await?;
     report.claims.judge()
 }
 
-async fn start(node: &mut Node) -> Result<()> {
-    node.skep.start_again(0)?;
-    node.skep.wait_ready(0, START_TIMEOUT).await
+/// Starts the node itself, because the launcher ties it to the old cluster.
+async fn read_restored(node: &Node) -> Result<Vec<Vec<u8>>> {
+    let mut serve = tokio::process::Command::new(crate::skep::binary()?);
+    serve.args(["serve", "--peer", "127.0.0.1:0", "--http", &node.skep.address(0), "--data"]);
+    let mut serve =
+        serve.arg(node.skep.data(0)).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
+    loop {
+        if let Ok(responses) = node.read_some(SAMPLES).await {
+            serve.kill().await?;
+            return Ok(responses);
+        }
+        sleep(POLL_PAUSE).await;
+    }
 }
 
 async fn back_up(node: &Node) -> Result<()> {
