@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::node::Node;
 use crate::claims::Claims;
 use crate::cpu;
-use crate::table::{Table, preamble};
+use crate::table::{Table, line, preamble};
 use crate::texts::corpus::Corpus;
 
 const BATCH: usize = 1_000;
@@ -27,6 +27,8 @@ const EDITS: usize = 100;
 const SAMPLES: usize = 2_000;
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 const START_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time for the allocator to return free memory, and for the node to record the last use of the key in its shard.
+const IDLE: Duration = Duration::from_secs(75);
 const SECONDS_MAX: f64 = 600.0;
 const REQUESTS_MAX: u64 = 5_000;
 const UNCHANGED_REQUESTS_MAX: u64 = 100;
@@ -95,8 +97,19 @@ pub(crate) async fn run(plan: &Plan) -> Result<()> {
     node.skep.start_again(0)?;
     node.skep.wait_ready(0, START_TIMEOUT).await?;
     let pid = node.pid()?;
+    // After a start the node compares its index with the records, which takes memory too. A search waits for that.
+    let indexed = async {
+        while node.connect().await.is_err()
+            || node.session.find_words(&corpus.query(0, plan.documents)).await.is_err()
+        {
+            sleep(POLL_PAUSE).await;
+        }
+    };
+    timeout(START_TIMEOUT, indexed).await.context("the index is not ready")?;
     cpu::wait_quiet(|| cpu::used_ms(&[pid])).await?;
+    sleep(IDLE).await;
     let idle = (pid, memory(pid, "RssAnon:")?);
+    line(&format!("the idle node has {} MiB without mapped files", idle.1 >> 20));
 
     let table = Table::new(&["step", "seconds", "requests", "MiB sent", "MiB above idle"]);
     let mut report = Report { traffic, table, claims: Claims::default() };
