@@ -14,6 +14,9 @@ use super::skep::check;
 use super::{back_up, folder, options, restart_with, revived, send};
 use crate::stage::{same, text};
 
+/// Damages a file that has this content.
+type Fault = fn(&Path, Vec<u8>) -> std::io::Result<()>;
+
 /// The packs whose names have a text, such as `-blobs-`.
 pub(crate) fn packs(to: &Path, part: &str) -> Result<BTreeSet<PathBuf>> {
     let all = fs::read_dir(folder(to, "packs")?)?.flatten();
@@ -44,7 +47,7 @@ async fn the_next_backup_replaces_a_pack_that_is_deleted_cut_off_or_changed() ->
     let cluster = Cluster::start(1, options(to.path()).set("backup.retained_backups=2")).await?;
     store(&cluster, "The rent is due monthly.").await?;
     back_up(&cluster, 0).await?;
-    let faults: [fn(&Path, Vec<u8>) -> std::io::Result<()>; 3] = [
+    let faults: [Fault; 3] = [
         |pack, _| fs::remove_file(pack),
         |pack, bytes| fs::write(pack, &bytes[..bytes.len() - 1]),
         |pack, bytes| {
