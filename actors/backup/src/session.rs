@@ -1,4 +1,4 @@
-//! What the groups of one backup share: the node, the cluster map at the start, and the keys.
+//! The state that the groups of one backup share: the node, the cluster map at the start, and the keys.
 
 use std::collections::BTreeSet;
 

@@ -54,7 +54,7 @@ pub(crate) struct Plan {
     documents: usize,
 }
 
-/// What has passed the proxy.
+/// The counters of the proxy.
 #[derive(Debug, Default)]
 struct Traffic {
     requests: AtomicU64,

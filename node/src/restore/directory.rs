@@ -19,7 +19,7 @@ use crate::identity::RESTORING;
 /// The root of a file system has it.
 const LOST_AND_FOUND: &str = "lost+found";
 const SOURCE: &str = "source";
-/// What a continued restore keeps. The log and the identity are made again.
+/// A continued restore keeps these files. The log and the identity are made again.
 const RESUMED: [&str; 3] = ["blobs", "checkpoint", "keys"];
 
 /// The locked directory.

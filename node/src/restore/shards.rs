@@ -20,7 +20,7 @@ use super::{Purpose, Repeated, RestoreError, RestoredGroup};
 
 const SHARDS_AT_ONCE: usize = 4;
 
-/// What the shards of one restore share.
+/// The stores and the plan that the shards of one restore share.
 pub(super) struct Shards<'a> {
     pub(super) directory: &'a Directory,
     pub(super) target: &'a RestoreTarget,

@@ -161,7 +161,7 @@ impl RestoreTarget {
             Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
         };
         let term = applied.committed_leader_id().term;
-        // Nobody has voted in the new cluster yet. The next election must use a higher term than the old cluster.
+        // The new cluster has no vote yet. The next election must use a higher term than the old cluster.
         let vote = codec::encode(&Vote::new(term, replica.0))?;
         let purged = codec::encode(&applied)?;
         let records = vec![

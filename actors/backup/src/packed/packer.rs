@@ -44,7 +44,7 @@ pub(super) struct Written {
     pub(super) lost: BlobSet,
 }
 
-/// What the task of one pack needs.
+/// The source and the destination of one pack.
 #[derive(Clone)]
 struct Target {
     label: BackupFileId,
