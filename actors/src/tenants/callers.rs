@@ -1,5 +1,7 @@
 //! Says from the state of a shard which caller an API key or a session stands for.
 
+use std::borrow::Cow;
+
 use protocol::documents::Policy;
 use protocol::features::Flags;
 use protocol::keys::{KeyLimits, Scopes};
@@ -8,7 +10,7 @@ use protocol::people::{
     EncodedMember, FixedRole, KeyMaker, Role, Session, SignInRules, User, UserId,
 };
 use protocol::plans::Limits;
-use protocol::records::{Collection, Query, RecordId, RecordKey};
+use protocol::records::{Collection, Query, Record, RecordId, RecordKey};
 use protocol::tenants::{Status, Tenant};
 use protocol::{Digest, KeyId, TenantId, Time};
 use raft::state_machine::StateMachine;
@@ -55,10 +57,8 @@ struct TenantState<'a> {
 impl TenantState<'_> {
     fn of_key(&self, digest: Digest) -> Option<OwnerResponse> {
         let key = self.view.keys.find(self.tenant.id, digest, self.now)?;
-        if self
-            .value::<KeyMaker>(KeyMaker::key_of(digest))
-            .is_some_and(|maker| self.is_blocked(maker))
-        {
+        let maker = self.record::<KeyMaker>(KeyMaker::key_of(digest));
+        if maker.is_some_and(|maker| is_blocked(&maker, |name| self.record::<User>(name))) {
             return None;
         }
         let caller = Caller {
@@ -79,7 +79,7 @@ impl TenantState<'_> {
         let session: Session = begun.value().ok()?;
         let record = self.view.records.get(self.tenant.id, &RecordId::of::<User>(session.user))?;
         let user: User = record.value().ok()?;
-        let rules: SignInRules = self.value(SignInRules::default().key()).unwrap_or_default();
+        let rules = rules_in(self.record::<SignInRules>(SignInRules::default().key()))?;
         if user.session_generation != session.generation
             || !rules.admit(&user, session.method)
             || rules.end_of(begun.created_at) <= self.now
@@ -100,14 +100,6 @@ impl TenantState<'_> {
         let reach = Policy::reach(self.shared_collections()?, &id, user.groups);
         let member = EncodedMember { id, role: user.role, email: user.email, scopes, reach };
         Some(OwnerResponse::SessionView(Box::new(view), Box::new(member)))
-    }
-
-    /// The user is read too, because a key that was being made during the suspension lacks the mark.
-    fn is_blocked(&self, KeyMaker { user, is_blocked, .. }: KeyMaker) -> bool {
-        let record = self.view.records.get(self.tenant.id, &RecordId::of::<User>(user.name));
-        let record = record.filter(|it| it.created_at == user.created_at);
-        is_blocked
-            || record.is_some_and(|it| it.value::<User>().is_ok_and(|user| user.is_suspended))
     }
 
     fn shared_collections(&self) -> Option<Vec<Policy>> {
@@ -166,6 +158,24 @@ impl TenantState<'_> {
     fn value<C: Collection>(&self, key: RecordKey) -> Option<C> {
         self.view.records.get(self.tenant.id, &RecordId::of::<C>(key))?.value().ok()
     }
+
+    fn record<C: Collection>(&self, key: RecordKey) -> Option<Record> {
+        self.view.records.get(self.tenant.id, &RecordId::of::<C>(key)).map(Cow::into_owned)
+    }
+}
+
+/// `None` if the rules cannot be decoded, because the default ones may admit more.
+fn rules_in(record: Option<Record>) -> Option<SignInRules> {
+    record.map_or_else(|| Some(SignInRules::default()), |record| record.value().ok())
+}
+
+/// The user is read too, because a key that was being made during the suspension lacks the mark. A record that cannot
+/// be decoded may have either, so it blocks the key.
+fn is_blocked(maker: &Record, find_user: impl FnOnce(RecordKey) -> Option<Record>) -> bool {
+    let Ok(KeyMaker { user, is_blocked, .. }) = maker.value::<KeyMaker>() else { return true };
+    let record = find_user(user.name).filter(|it| it.created_at == user.created_at);
+    let is_active = |record: &Record| record.value::<User>().is_ok_and(|user| !user.is_suspended);
+    is_blocked || record.is_some_and(|it| !is_active(&it))
 }
 
 /// Selects how requests of a key are admitted. Small limits are not divided: the quota that one node holds would be
@@ -181,5 +191,31 @@ fn admission(limits: &Limits, of_key: KeyLimits) -> AdmissionMode {
         (Some(bucket), _) if bucket < BATCH_BURST_MIN => AdmissionMode::Owner,
         (_, Some(window)) if window < BATCH_WINDOW_MIN => AdmissionMode::Owner,
         _ => AdmissionMode::QuotaBatches,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::records::Write;
+
+    use super::*;
+
+    fn undecodable() -> Record {
+        let Write::Put { mut content, .. } = Write::put(&SignInRules::default()).unwrap() else {
+            panic!("not a put")
+        };
+        content.body.clear();
+        Record { version: 1, created_at: Time(0), updated_at: Time(0), content }
+    }
+
+    #[test]
+    fn only_absent_rules_are_the_default_ones() {
+        assert!(rules_in(None).is_some());
+        assert!(rules_in(Some(undecodable())).is_none());
+    }
+
+    #[test]
+    fn an_undecodable_maker_blocks_its_key() {
+        assert!(is_blocked(&undecodable(), |_| None));
     }
 }
