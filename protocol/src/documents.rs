@@ -163,7 +163,9 @@ impl Document {
 
     /// The writes that tell of its deletion.
     pub fn announce_deletion(&self, protocol: u16) -> impl Iterator<Item = Write> + use<> {
-        let is_kept = self.access.is_restricted && protocol >= ProtocolRange::AUDITED_ACCESS;
+        // Its collection may be restricted, now or later, and the events before a move name another one.
+        let may_be_hidden = self.access.is_restricted || self.collection.is_some();
+        let is_kept = may_be_hidden && protocol >= ProtocolRange::AUDITED_ACCESS;
         let last = DocumentEvent::new(Happening::Deleted, self);
         let tombstone = is_kept.then(|| Write::put(&Tombstone(last)).ok()).flatten();
         self.event(Happening::Deleted, protocol).into_iter().chain(tombstone)

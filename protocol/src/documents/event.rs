@@ -39,7 +39,8 @@ impl DocumentEvent {
     }
 }
 
-/// The last event of a restricted document. It decides who sees the earlier ones, and is kept as long as they are.
+/// The last event of a document that was restricted or in a collection. It decides who sees the earlier ones, and
+/// is kept as long as they are.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Tombstone(pub DocumentEvent);
 

@@ -1,6 +1,6 @@
 //! Grants to groups, on documents and on whole collections.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::{GRANTED, REFUSED, Reach, Team, grant, reach};
@@ -106,9 +106,21 @@ async fn each_restriction_holds_by_itself_and_no_move_gets_around_one() {
             .await?;
         same("closed to a successor", &preview["closed_collections"], &json!(["deals"]))?;
         team.restrict(&id, json!([])).await?;
-        team.reaches("a restricted document", &member, &id, &REFUSED).await
+        team.reaches("a restricted document", &member, &id, &REFUSED).await?;
+        a_deletion_reveals_no_event(&team, &member, &outsider).await
     })
     .await;
+}
+
+async fn a_deletion_reveals_no_event(team: &Team<'_>, member: &str, outsider: &str) -> Result<()> {
+    let id = team.create(&team.key, json!({"text": "A draft.", "collection": "open"})).await?;
+    team.must(&format!("PATCH /v1/documents/{id}"), json!({"collection": "deals"})).await?;
+    team.must(&format!("DELETE /v1/documents/{id}"), Value::Null).await?;
+    for (token, is_shown) in [(member, true), (outsider, false)] {
+        let events = team.get(token, "/v1/events").await?.ok(200)?.to_string();
+        ensure!(events.contains(&id) == is_shown, "{events}");
+    }
+    Ok(())
 }
 
 #[tier::api]

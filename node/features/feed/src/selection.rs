@@ -117,7 +117,7 @@ pub(crate) async fn read_without_owner(
 struct Documents<'a> {
     app: &'a App,
     viewpoint: &'a Viewpoint,
-    /// `None` for a document that was not restricted when it was deleted.
+    /// `None` for a document that was not restricted when it was deleted, and whose collection is open to the user.
     seen: BTreeMap<DocumentId, Option<bool>>,
 }
 
@@ -140,7 +140,9 @@ impl Documents<'_> {
             return Ok(Some(self.viewpoint.sees(&document)));
         }
         let found = self.app.find::<Tombstone>(tenant, key).await?;
-        Ok(found.map(|(Tombstone(last), _)| last.was_seen_by(user)))
+        let Some((Tombstone(last), _)) = found else { return Ok(None) };
+        let is_seen = last.was_seen_by(user);
+        Ok((last.readers.is_some() || !is_seen).then_some(is_seen))
     }
 }
 
