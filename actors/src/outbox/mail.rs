@@ -16,6 +16,7 @@ use protocol::outbox::{Event, Message};
 use protocol::{TenantId, Time};
 use raft::faults::{self, FaultKind};
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout_at};
 use url::Url;
 
 use super::receiver::{seal, unseal};
@@ -140,7 +141,8 @@ impl Mailer {
     }
 
     async fn transmit(&self, message: MimeMessage) -> Result<(), MailError> {
-        let Ok(sent) = tokio::time::timeout(TIMEOUT, self.transport.send(message)).await else {
+        let deadline = Instant::now() + TIMEOUT;
+        let Ok(sent) = timeout_at(deadline, self.transport.send(message)).await else {
             return Err(MailError::Temporary("the mail server did not answer in time".to_owned()));
         };
         let Err(error) = sent else { return Ok(()) };
@@ -148,7 +150,16 @@ impl Mailer {
             return Err(MailError::Temporary(format!("the mail server cannot be used: {error}")));
         };
         let text = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
-        Err(refusal(status.into(), &text))
+        let status: u16 = status.into();
+        match refusal(status, &text) {
+            // 554 is also the greeting of a server that takes no mail at all, and the error does not name its step.
+            MailError::Permanent(why) if status == 554 => {
+                let greeted = timeout_at(deadline, self.transport.test_connection()).await;
+                let is_serving = matches!(greeted, Ok(Ok(true)));
+                Err(if is_serving { MailError::Permanent(why) } else { MailError::Temporary(why) })
+            }
+            refused @ (MailError::Permanent(_) | MailError::Temporary(_)) => Err(refused),
+        }
     }
 }
 
@@ -170,8 +181,7 @@ fn refusal(status: u16, text: &str) -> MailError {
 /// Whether a reply refuses this mail for good. The operator can correct a refused login, and a refusal by policy, which
 /// is class 5.7 of RFC 3463.
 fn is_about_the_mail(status: u16, text: &str) -> bool {
-    let is_policy =
-        status == 554 || text.starts_with("5.7.") || text.to_lowercase().contains("relay");
+    let is_policy = text.starts_with("5.7.") || text.to_lowercase().contains("relay");
     (550..=556).contains(&status) && (text.starts_with("5.1.1 ") || !is_policy)
 }
 
@@ -228,5 +238,6 @@ mod tests {
     #[test]
     fn an_unknown_recipient_is_final() {
         assert!(is_about_the_mail(550, "5.1.1 User unknown in relay recipient table"));
+        assert!(is_about_the_mail(554, "delivery error: no such account"));
     }
 }
