@@ -191,6 +191,13 @@ pub struct MyUser {
     pub name: String,
     pub email: Option<String>,
     pub role: String,
+    #[serde(default)]
+    pub email_verified: bool,
+    /// Whether the user has set up a second factor.
+    #[serde(default)]
+    pub second_factor: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
 }
 
 /// The API key of the request. A session has the id 0.

@@ -9,7 +9,7 @@ use totp_rs::Totp;
 
 use super::joining::{choose, link};
 use super::{PASSWORD, Person, Tokens, post};
-use crate::stage::{on_shared_nodes, same, text};
+use crate::stage::{call, on_shared_nodes, same, text};
 
 const BEGIN: &str = "/v1/second-factor";
 const REMOVE: &str = "/v1/second-factor/remove";
@@ -50,6 +50,10 @@ impl Person {
             Tokens::of(&set["session"])?.statuses(cluster, "/v1/me").await?,
             vec![200; 3],
         )?;
+        let token = Tokens::of(&set["session"])?.access;
+        let me = call(cluster, 0, &token, "GET", "/v1/me", None).await?.ok(200)?;
+        same("the own factor", &me["user"]["second_factor"], &json!(true))?;
+        same("the own address", &me["user"]["email_verified"], &json!(false))?;
         Ok(Enrolled {
             used,
             next,

@@ -8,13 +8,14 @@ use protocol::addresses::Addresses;
 use protocol::keys::{
     ApiKey, Command, Key, KeyBudget, KeyOverrides, NewKey, RANDOM_BYTES, Scope, Scopes,
 };
-use protocol::people::KeyMaker;
+use protocol::people::{KeyMaker, Member, User};
 use protocol::plans::LIMITS;
+use protocol::records::RecordId;
 use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use web::app::App;
 use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE};
-use web::error::{Code, HttpResult, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::json::fields::{future, ip_allow};
 use web::json::{BodyDigests, Empty, FromShape, Json, Object, request_schemas};
@@ -138,6 +139,10 @@ async fn me(
         return Err(Problem::malformed("an operator is not a tenant's key; use /v1/tenants"));
     };
     let fetched = app.fetch_with(reads::limits(tenant, Some(key.key)), consistency).await?;
+    let user = match caller.user() {
+        Some(member) => Some(my_user(&app, tenant, member, consistency).await?),
+        None => None,
+    };
     Ok(fetched.render(|view, group| api::tenants::Me {
         scopes: scope_names(caller.scopes()),
         plan: key.tenant.plan.name().to_owned(),
@@ -149,12 +154,31 @@ async fn me(
             scopes: scope_names(key.scopes),
         },
         limits: view.states.iter().map(limits::left).collect(),
-        user: caller.user().map(|member| api::tenants::MyUser {
-            name: member.id.name.to_string(),
-            email: member.email.clone(),
-            role: member.role.to_string(),
-        }),
+        user,
     }))
+}
+
+async fn my_user(
+    app: &App,
+    tenant: TenantId,
+    member: &Member,
+    consistency: Consistency,
+) -> Result<api::tenants::MyUser, Problem> {
+    let id = RecordId::of::<User>(member.id.name.clone());
+    let stored = match app.record(tenant, id, consistency).await {
+        Ok((record, _)) => Some(record.value::<User>().map_err(internal)?),
+        // A replica that lags may lack a new user.
+        Err(problem) if problem.code() == Code::NotFound => None,
+        Err(problem) => return Err(problem),
+    };
+    Ok(api::tenants::MyUser {
+        name: member.id.name.to_string(),
+        email: member.email.clone(),
+        role: member.role.to_string(),
+        email_verified: stored.as_ref().is_some_and(|user| user.is_email_verified),
+        second_factor: stored.is_some_and(|user| user.has_second_factor),
+        groups: member.reach.groups.iter().map(|group| group.name.to_string()).collect(),
+    })
 }
 
 /// Make a key
