@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-pub use api::tenants::TenantQueue;
+pub use api::tenants::{MyUser, TenantQueue};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -161,6 +161,8 @@ pub struct Me {
     pub plan: Value,
     #[serde(default)]
     pub limits: Value,
+    #[serde(default)]
+    pub user: Option<MyUser>,
 }
 
 /// Response to a deletion.

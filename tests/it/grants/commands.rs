@@ -122,12 +122,22 @@ async fn pruning_names_the_documents_that_a_user_may_not_delete() {
         desk.store("docs/c", Some("owner")).await?;
         desk.store("docs/d", None).await?;
         desk.write("docs/e", "e")?;
+        let team = &desk.team;
+        team.send(&team.key, "PUT /v1/groups/legal", json!({})).await?.ok(200)?;
+        team.post("/v1/groups/legal/members", json!({"add": ["author"]})).await?;
+        let groups = json!([{"group": "legal", "role": "editor"}]);
+        let access = json!({"restricted": false, "grants": [], "groups": groups});
+        team.set_access(&desk.store("docs/b2", None).await?, access).await?;
         let prune = format!("{IMPORT} --prune");
         let foreseen = desk.shell().json(&format!("{prune} --dry-run")).await?;
         let statuses: Value = foreseen.iter().map(|row| row["status"].clone()).collect();
-        same("dry run", statuses, json!(["created", "refused", "refused", "deleted", "deleted"]))?;
+        same(
+            "dry run",
+            statuses,
+            json!(["created", "refused", "refused", "refused", "deleted", "deleted"]),
+        )?;
         desk.shell().says(&[(&prune, 5, "docs/b: not deleted")]).await?;
-        desk.has(&["docs/a 1", "docs/b 1", "docs/e 1"]).await
+        desk.has(&["docs/a 1", "docs/b 1", "docs/b2 1", "docs/e 1"]).await
     })
     .await;
 }

@@ -65,15 +65,17 @@ pub(super) async fn foresee(remote: Remote<'_>, gone: &mut [Entry]) -> Result<()
     if unsure.is_empty() {
         return Ok(());
     }
-    let name = patiently(output, || client.whoami()).await?.body.name;
+    let Some(user) = patiently(output, || client.me()).await?.body.user else { return Ok(()) };
     let check = async |entry: &mut Entry| {
         let id = entry.id.as_deref().unwrap_or_default();
-        let grants = match patiently(output, || client.document_access(id)).await {
-            Ok(access) => access.body.grants,
-            Err(error) if error.status() == Some(404) => Vec::new(),
+        let access = match patiently(output, || client.document_access(id)).await {
+            Ok(access) => access.body,
+            Err(error) if error.status() == Some(404) => return Ok(()),
             Err(error) => return Err(error),
         };
-        if grants.iter().any(|grant| grant.user == name) {
+        if access.grants.iter().any(|grant| grant.user == user.name)
+            || access.groups.iter().any(|grant| user.groups.contains(&grant.group))
+        {
             entry.refuse(Refusal::Undeletable);
         }
         Ok(())
