@@ -20,9 +20,12 @@ use crate::auth::Caller;
 use crate::conditions::{Conditions, tagged};
 use crate::error::{Code, HttpResult, Problem, internal};
 use crate::idempotency::IdempotentWrite;
-use crate::query::{Consistency, Order, Page, Read};
+use crate::query::{Consistency, Order, PAGE_LIMIT_MAX, Page, Read};
 use crate::reads::{self, Fetched};
 use crate::served::Served;
+
+/// Decides whether a record does not exist for a caller.
+pub type IsHidden<'a> = &'a (dyn Fn(&Record) -> bool + Sync);
 
 /// Reads the records of a collection in the order of their keys.
 #[derive(Debug)]
@@ -239,6 +242,18 @@ impl App {
         selection: (Option<&'static str>, Option<IndexEntry>),
         page: Read<Page>,
     ) -> Result<(Vec<(RecordId, Record)>, Option<String>, Served), Problem> {
+        self.read_page_without(tenant, selection, page, None).await
+    }
+
+    /// Like [`Self::read_page`], for a list in which the caller may not see some records.
+    #[boxed]
+    pub async fn read_page_without(
+        &self,
+        tenant: TenantId,
+        selection: (Option<&'static str>, Option<IndexEntry>),
+        page: Read<Page>,
+        is_hidden: Option<IsHidden<'_>>,
+    ) -> Result<(Vec<(RecordId, Record)>, Option<String>, Served), Problem> {
         let (collection, index) = selection;
         let Read { query: page, consistency } = page;
         self.check_protocol(ProtocolRange::RECORDS)?;
@@ -252,12 +267,41 @@ impl App {
             limit: page.limit as u32,
             ascending: page.order == Order::Ascending,
         };
-        let Fetched { value: records::Page { records, has_more }, served, .. } =
-            self.fetch_with(reads::records(tenant, query), consistency).await?;
+        let Fetched { value: records::Page { records, has_more }, served, .. } = match is_hidden {
+            Some(is_hidden) => self.read_visible(tenant, query, consistency, is_hidden).await?,
+            None => self.fetch_with(reads::records(tenant, query), consistency).await?,
+        };
         let last =
             records.last().filter(|_| has_more).and_then(|(id, _)| codec::encode_key(id).ok());
         let next = last.map(|id| page.next(&cursors, &scope, list, &id));
         Ok((records, next, served))
+    }
+
+    /// Reads past all hidden records, so that neither the length of the page nor `has_more` depends on them.
+    async fn read_visible(
+        &self,
+        tenant: TenantId,
+        mut query: records::Query,
+        consistency: Consistency,
+        is_hidden: IsHidden<'_>,
+    ) -> Result<Fetched<records::Page>, Problem> {
+        let limit = query.limit as usize;
+        let mut visible = Vec::new();
+        query.limit += 1;
+        loop {
+            let mut fetched =
+                self.fetch_with(reads::records(tenant, query.clone()), consistency).await?;
+            let read = std::mem::take(&mut fetched.value.records);
+            query.after = read.last().map(|(id, _)| id.clone());
+            query.limit = PAGE_LIMIT_MAX as u32;
+            visible.extend(read.into_iter().filter(|(_, record)| !is_hidden(record)));
+            let has_more = visible.len() > limit;
+            if has_more || !fetched.value.has_more {
+                visible.truncate(limit);
+                fetched.value = records::Page { records: visible, has_more };
+                return Ok(fetched);
+            }
+        }
     }
 
     /// Answers `GET` for a list whose items `show` makes from the records.

@@ -107,9 +107,21 @@ async fn each_restriction_holds_by_itself_and_no_move_gets_around_one() {
         same("closed to a successor", &preview["closed_collections"], &json!(["deals"]))?;
         team.restrict(&id, json!([])).await?;
         team.reaches("a restricted document", &member, &id, &REFUSED).await?;
+        no_page_reveals_a_refused_file(&team, &outsider).await?;
         a_deletion_reveals_no_event(&team, &member, &outsider).await
     })
     .await;
+}
+
+async fn no_page_reveals_a_refused_file(team: &Team<'_>, outsider: &str) -> Result<()> {
+    for (collection, name) in [("deals", "a"), ("deals", "b"), ("deals", "c"), ("open", "d")] {
+        let files = json!([{"external_id": name, "reason": "damaged"}]);
+        team.must("POST /v1/documents/refused", json!({"collection": collection, "files": files}))
+            .await?;
+    }
+    let page = team.get(outsider, "/v1/documents/refused?limit=1").await?.ok(200)?;
+    ensure!(page["data"][0]["external_id"] == "d" && page["next_cursor"].is_null(), "{page}");
+    Ok(())
 }
 
 async fn a_deletion_reveals_no_event(team: &Team<'_>, member: &str, outsider: &str) -> Result<()> {

@@ -9,7 +9,7 @@ use protocol::documents::{
     BATCH_DOCUMENTS_MAX, Denial, Document, DocumentRole, EXTERNAL_ID_CHARS_MAX, ExternalId,
 };
 use protocol::features::Feature;
-use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Write};
+use protocol::records::{Collection, IndexEntry, Record, RecordId, RecordKey, Write};
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use web::app::{App, denied};
@@ -102,25 +102,23 @@ async fn list(
 ) -> HttpResult {
     let reader = caller.viewpoint(&app).await?.reader();
     let selection = (Some(Refused::NAME), index(query.collection.as_ref(), reader.is_some()));
-    let (records, next, served) =
-        app.read_page(caller.tenant, selection, Read { query: query.page, consistency }).await?;
-    let is_closed = |collection: &Option<RecordKey>| {
-        reader.as_ref().is_some_and(|it| it.reach.closes(collection.as_ref()))
+    let is_hidden = |record: &Record| {
+        let Some(reader) = &reader else { return false };
+        record.value::<Refused>().is_ok_and(|file| reader.reach.closes(file.collection.as_ref()))
     };
+    let page = Read { query: query.page, consistency };
+    let (records, next, served) =
+        app.read_page_without(caller.tenant, selection, page, Some(&is_hidden)).await?;
     let mut shown = Vec::new();
     for (_, record) in records {
         let Refused { collection, external_id, reason, .. } = record.value().map_err(internal)?;
-        if !is_closed(&collection) {
-            let collection = collection.map(|name| name.to_string());
-            shown.push(RefusedFile {
-                collection,
-                external_id,
-                reason,
-                created_at: record.created_at.to_string(),
-            });
-        }
+        shown.push(RefusedFile {
+            collection: collection.map(|name| name.to_string()),
+            external_id,
+            reason,
+            created_at: record.created_at.to_string(),
+        });
     }
-    let next = next.filter(|_| !is_closed(&query.collection));
     Ok((axum::Extension(served), axum::Json(List::new(shown, next))).into_response())
 }
 
