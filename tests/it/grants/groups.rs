@@ -140,6 +140,7 @@ async fn a_wrong_or_repeated_change_of_members_changes_nothing() {
     on_shared_nodes(async |cluster| {
         let team = Team::on(cluster).await?;
         team.user("member", "viewer").await?;
+        team.get(&team.key, &format!("{MEMBERS}?cursor=x")).await?.problem(404, "not_found")?;
         team.must("PUT /v1/groups/legal", json!({})).await?;
         let add = json!({"add": ["member"]});
         let first = team.post_once(&team.key, MEMBERS, &add).await?.ok(200)?;

@@ -50,11 +50,8 @@ pub(super) async fn list(
     Query(page): Query<Read<Page>>,
 ) -> HttpResult {
     let name = key(path)?;
-    let consistency = page.consistency;
-    // A wrong cursor is reported before a missing group.
-    let members =
-        app.list_records::<User>(caller.tenant, Some(User::in_group(name.clone())), page).await?;
-    app.record(caller.tenant, RecordId::of::<UserGroup>(name), consistency).await.map(|_| members)
+    app.record(caller.tenant, RecordId::of::<UserGroup>(name.clone()), page.consistency).await?;
+    app.list_records::<User>(caller.tenant, Some(User::in_group(name)), page).await
 }
 
 /// Add and remove members; with the response, the change holds on every node
