@@ -263,7 +263,11 @@ async fn a_person_who_left_after_the_backup_has_left_after_its_restore() -> Resu
         "id",
     )?;
     let former = Person::of(&old, &person.home, "viewer").await?;
+    let members = "POST /v1/groups/legal/members";
+    person.admin(&old, "PUT /v1/groups/legal", json!({})).await?.ok(200)?;
+    person.admin(&old, members, json!({"add": [leaver.successor.name]})).await?.ok(200)?;
     back_up(&old, 0).await?;
+    person.admin(&old, members, json!({"remove": [leaver.successor.name]})).await?.ok(200)?;
     former.admin(&old, &format!("DELETE {}", former.path()), Value::Null).await?.ok(200)?;
     let erasure = text(
         &former.admin(&old, "POST /v1/erasures", json!({"user": former.email})).await?.ok(202)?,
@@ -286,6 +290,8 @@ async fn a_person_who_left_after_the_backup_has_left_after_its_restore() -> Resu
     let webhook = leaver.person.admin(&new, "GET /v1/webhooks/1", Value::Null).await?.ok(200)?;
     same("the webhook", text(&webhook, "owner")?, leaver.successor.name.clone())?;
     leaver.has_left(&new, 3).await?;
+    let left = person.admin(&new, "GET /v1/groups/legal/members", Value::Null).await?.ok(200)?;
+    same("members", &left["data"], &json!([]))?;
     let erasure = crate::erasures::completed(&new.clients_of(&person.home.key)?, &erasure).await?;
     same("erased users", &json!(erasure)["certificate"]["erased"]["users"], &json!(1))?;
     let outsider = leaver.successor.sign_in(&new).await?.access;

@@ -16,6 +16,9 @@ use web::optimistic::{Cost, replacing};
 use web::query::{Keyed, Page, Query, Read, key};
 
 mod members;
+mod removals;
+
+pub(crate) use removals::Removal;
 
 const ONE: &str = "/v1/groups/{name}";
 pub(crate) const PROVIDER_GROUP_CHARS_MAX: usize = 256;

@@ -76,6 +76,7 @@ pub fn declaration() -> Declaration {
         .collection::<sso::state::UsedState>(Export::Never, Erase::NoPersonalData)
         .journaled::<users::Suspension>()
         .journaled::<users::KeysRevoked>()
+        .journaled::<groups::Removal>()
         .state(|start| {
             start.keep(web::auth::tokens::Rotates(start.config.auth.rotate_token_key));
             start.keep(Settings::of(start.config));

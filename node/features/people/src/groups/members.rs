@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::List;
 use api::groups::MembersChanged;
 use axum::http::StatusCode;
-use protocol::people::{USER_GROUPS_MAX, User, UserGroup, UserGroupId};
+use protocol::people::{USER_GROUPS_MAX, User, UserGroup, UserGroupId, UserId};
 use protocol::records::{Admission, Check, Record, RecordId, RecordKey, Transaction, Write};
 use web::app::App;
 use web::auth::{Caller, KEYS_READ, KEYS_WRITE};
@@ -14,6 +14,8 @@ use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::query::{Consistency, Keyed, Page, Query, Read, key};
 use web::users::{self, Account};
+
+use super::removals;
 
 const MEMBERS: &str = "/v1/groups/{name}/members";
 /// Users that one call adds, and removes.
@@ -106,12 +108,8 @@ async fn carry_out(
         };
         app.propose_transaction(caller.tenant, counted).await?.written()?;
     }
+    let removed = remove(app, caller, &group, leaving).await?;
     let mut steps = caller.steps(app);
-    let removed = steps
-        .rewrite(leaving, &|record| {
-            regrouped(record, |groups| groups.retain(|it| it.name != group.name))
-        })
-        .await?;
     steps.checks.push((id, Check::Unchanged(record.version)));
     let join = |groups: &mut Vec<UserGroupId>| {
         groups.retain(|it| it.name != group.name);
@@ -122,6 +120,23 @@ async fn carry_out(
         added: steps.rewrite(joining, &|record| regrouped(record, join)).await?,
         removed,
     })
+}
+
+/// Returns how many of the users were members.
+async fn remove(
+    app: &App,
+    caller: &Caller<KEYS_WRITE>,
+    group: &UserGroupId,
+    leaving: Vec<(RecordId, Record)>,
+) -> Result<u64, Problem> {
+    let users: Vec<_> = leaving
+        .iter()
+        .map(|(id, record)| UserId { name: id.key.clone(), created_at: record.created_at })
+        .collect();
+    let leave = |groups: &mut Vec<UserGroupId>| groups.retain(|it| it.name != group.name);
+    let removed = caller.steps(app).rewrite(leaving, &|record| regrouped(record, leave)).await?;
+    removals::journal(app, caller.tenant, group, &users).await?;
+    Ok(removed)
 }
 
 pub(super) async fn remove_where(
@@ -196,7 +211,7 @@ async fn resolve(
     Ok(Vec::from_iter(records))
 }
 
-fn regrouped(
+pub(super) fn regrouped(
     record: &Record,
     change: impl Fn(&mut Vec<UserGroupId>),
 ) -> serde_json::Result<Option<Write>> {
