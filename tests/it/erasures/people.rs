@@ -11,6 +11,41 @@ use crate::stage::{eventually, on_shared_nodes, operator, same, text, unlimited_
 
 const PASSWORD: &str = "a long password of the test";
 
+/// Collections that an erasure clears and in which the erasure by address finds no record, each with the reason.
+const NOT_PLANTED: [(&str, &str); 13] = [
+    ("advice", "planted by `Planted::of`"),
+    ("deleted_users", "needs a user who was deleted before, as in the next test"),
+    ("directory_addresses", "belongs to the directory, and not to the tenant"),
+    ("document_lineage", "needs a pipeline"),
+    ("document_receipts", "planted by `Planted::of`"),
+    ("document_scans", "needs a file that waits for OCR"),
+    ("document_uploads", "planted by `Planted::of`"),
+    ("document_vectors", "needs an encoder"),
+    ("document_verdicts", "written in the background, at no certain time"),
+    ("extractions", "planted by `Planted::of`"),
+    ("identities", "needs an identity provider"),
+    ("pipeline_copies", "needs a pipeline"),
+    ("second_factors", "needs an enrolment, which changes the sessions that are counted"),
+];
+
+/// Reads the declared collections from the table in the manual, which a test of the node keeps equal to them.
+fn check_planted(page: &Value) -> Result<()> {
+    let heads = ["| by a sweep |", "| with its document |", "| with its user |"];
+    let manual = std::fs::read_to_string(tests::tree::root().join("node/docs/records.md"))?;
+    let rows = manual.lines().filter(|line| heads.iter().any(|head| line.starts_with(head)));
+    let declared: Vec<_> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
+    for (name, reason) in NOT_PLANTED {
+        ensure!(declared.contains(&name), "{name} ({reason}) is not declared as erased");
+    }
+    let records = page["data"].as_array().context("no records")?;
+    for name in declared {
+        let is_planted = records.iter().any(|record| record["collection"] == name);
+        let is_listed = NOT_PLANTED.iter().any(|(listed, _)| *listed == name);
+        ensure!(is_planted || is_listed, "plant a record in {name}, or list it with a reason");
+    }
+    Ok(())
+}
+
 async fn erase(desk: &Desk<'_>, subject: Value) -> Result<ErasureCertificate> {
     let begun = desk.send("POST /v1/erasures", subject).await?.ok(202)?;
     completed(&desk.client()?, &text(&begun, "id")?).await?.certificate.context("no certificate")
@@ -32,13 +67,21 @@ async fn after_an_erasure_by_address_only_what_remains_names_is_left() {
         let sign_in = json!({"email": "praline@example.com", "password": PASSWORD}).to_string();
         let sign_in = Request::post("/v1/sessions").header("User-Agent", "toffee").json(sign_in);
         let author = desk.with_key(text(&sign_in.send(&url).await?.json()?, "access_token")?);
-        let id =
-            author.store(json!({"text": "The access phrase of Quillon House is praline."})).await?;
-        let answer = desk.send("POST /v1/answers", json!({"question": QUESTION})).await?.ok(200)?;
+        let phrase = "The access phrase of Quillon House is praline.";
+        let id = author.store(json!({"text": phrase, "external_id": "phrase"})).await?;
+        crate::uploads::upload(&author.client()?, &[("praline.txt", b"Own.".to_vec())]).await?;
+        let turn = json!({"question": QUESTION, "conversation_id": "talk"});
+        let answer = desk.send("POST /v1/answers", turn).await?.ok(200)?;
         let feedback = format!("POST /v1/answers/{}/feedback", text(&answer, "id")?);
         desk.send(&feedback, json!({"rating": "up", "comment": "praline"})).await?.ok(200)?;
         let own = desk.get("/v1/export?user=author").await?.text();
         ensure!(["history/sessions", "history/audit", "toffee"].iter().all(|it| own.contains(it)));
+        // This route has the records of every declared collection.
+        let records = format!("/v1/tenants/{}/records?limit=500", home.id);
+        eventually("a record in each collection", WITHIN, async || {
+            check_planted(&operator(cluster, 0, "GET", &records, None).await?.ok(200)?)
+        })
+        .await?;
 
         let certificate = erase(&desk, json!({"user": "Praline@example.com"})).await?;
         for kind in ["users", "sessions", "documents", "questions", "feedback"] {
@@ -49,8 +92,6 @@ async fn after_an_erasure_by_address_only_what_remains_names_is_left() {
         ensure!(export.contains(&certificate.subject) && !export.contains("praline"));
         let has_client = |text: &str| text.contains("toffee") || text.contains("\"127.0.0.1\"");
         ensure!(export.lines().all(|line| !has_client(line) || line.contains("\"actor\"")));
-        // This route has the records of every declared collection.
-        let records = format!("/v1/tenants/{}/records?limit=500", home.id);
         let records = operator(cluster, 0, "GET", &records, None).await?.ok(200)?.to_string();
         ensure!(!records.contains("praline") && !has_client(&records), "{records}");
         let document = desk.get("/openapi.json").await?.ok(200)?;
