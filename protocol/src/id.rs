@@ -89,6 +89,11 @@ uuid_id!(
     "ana_"
 );
 uuid_id!(
+    /// An incident: a version 7 UUID as `inc_` and 22 base62 digits.
+    IncidentId,
+    "inc_"
+);
+uuid_id!(
     /// A run of a pipeline: a version 7 UUID as `run_` and 22 base62 digits.
     RunId,
     "run_"

@@ -107,6 +107,8 @@ impl ProtocolRange {
     pub const PACKS: u16 = 17;
     /// First version with groups, suspended users, second factors, rules for signing in, and the makers of keys.
     pub const TEAMS: u16 = 17;
+    /// First version with incidents and batches of analyses.
+    pub const INCIDENTS: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

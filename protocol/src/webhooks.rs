@@ -21,8 +21,13 @@ pub const PAYMENT_CONFIRMED: &str = "payment.confirmed";
 pub const PIPELINE_COMPLETED: &str = "pipeline.completed";
 pub const PIPELINE_FAILED: &str = "pipeline.failed";
 pub const CLUSTER_RESTORED: &str = "cluster.restored";
+pub const INCIDENT_OPENED: &str = "incident.opened";
+pub const INCIDENT_ESCALATED: &str = "incident.escalated";
+pub const INCIDENT_ACKNOWLEDGED: &str = "incident.acknowledged";
+pub const INCIDENT_EXPECTED: &str = "incident.expected";
+pub const INCIDENT_CLOSED: &str = "incident.closed";
 /// The events that a webhook can choose. All but the last are also in the feed.
-pub const EVENTS: [&str; 19] = [
+pub const EVENTS: [&str; 24] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -41,6 +46,11 @@ pub const EVENTS: [&str; 19] = [
     PIPELINE_COMPLETED,
     PIPELINE_FAILED,
     CLUSTER_RESTORED,
+    INCIDENT_OPENED,
+    INCIDENT_ESCALATED,
+    INCIDENT_ACKNOWLEDGED,
+    INCIDENT_EXPECTED,
+    INCIDENT_CLOSED,
     AUDIT_RECORDED,
 ];
 /// The number of events in this list that are older than the feed.
@@ -80,6 +90,9 @@ impl Webhook {
     /// The protocol version that its events need.
     #[must_use]
     pub fn protocol(&self) -> u16 {
+        if self.events.iter().any(|event| event.as_str().starts_with("incident.")) {
+            return ProtocolRange::INCIDENTS;
+        }
         let is_new = |event: &RecordKey| EVENTS[EARLIER_EVENTS..].contains(&event.as_str());
         if self.events.iter().any(is_new) { ProtocolRange::FEED } else { ProtocolRange::WORKLOADS }
     }

@@ -24,6 +24,7 @@ pub mod feedback;
 pub mod files;
 pub mod flags;
 pub mod groups;
+pub mod incidents;
 pub mod jobs;
 pub mod keys;
 pub mod limits;

@@ -66,6 +66,7 @@ pub enum Queue {
     Runs,
     Ocr,
     Journal,
+    Sources,
 }
 
 impl Queue {
