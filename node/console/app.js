@@ -27,7 +27,8 @@ import { render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /**
  * Pages by name. `scope` is the right that a tenant's key or user needs, and `credential` the field that the session
- * must have. Only operators see those of `operator`. Their rail has no room for `minor` pages, which they open from Jobs.
+ * must have. Only operators see those of `operator`. Their rail has no room for `minor` pages, which they open from Jobs
+ * or Analyses.
  */
 const PAGES = {
   cluster: { title: 'Cluster', group: 'operator' },
@@ -46,6 +47,7 @@ const PAGES = {
   search: { title: 'Search', group: 'tenant', scope: 'documents:read' },
   extraction: { title: 'Extraction', group: 'tenant', scope: 'scan' },
   analyses: { title: 'Analyses', group: 'tenant', scope: 'jobs:read' },
+  incidents: { title: 'Incidents', group: 'tenant', scope: 'jobs:read', minor: true },
   pipelines: { title: 'Pipelines', group: 'tenant', scope: 'jobs:read', minor: true },
   schedules: { title: 'Schedules', group: 'tenant', scope: 'jobs:read' },
   watches: { title: 'Watches', group: 'tenant', scope: 'jobs:read' },

@@ -166,6 +166,8 @@ export const ROUTES = {
   analyse: 'POST /v1/analyses',
   sources: 'GET /v1/sources',
   source: 'GET /v1/sources/{name}',
+  incidents: 'GET /v1/incidents',
+  changeIncident: 'PATCH /v1/incidents/{id}',
   webhooks: 'GET /v1/webhooks',
   webhook: 'GET /v1/webhooks/{id}',
   createWebhook: 'POST /v1/webhooks',

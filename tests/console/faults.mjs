@@ -2,7 +2,7 @@
 // CONSOLE_MATRIX=all checks every width in both themes. CONSOLE_SHOTS=FOLDER saves a screenshot of each check.
 
 /** Pages that are made of the same few parts as others, so that one run of axe is enough by default. */
-const ALIKE = /^(?:quarantine|extraction|analyses|pipelines|events|schedules|watches|webhooks|menu|signin|users|account|encryption|protection)/u;
+const ALIKE = /^(?:quarantine|extraction|analyses|incidents|pipelines|events|schedules|watches|webhooks|menu|signin|users|account|encryption|protection)/u;
 const BOTH = ['light', 'dark'];
 /** The themes in which axe checks each width: a run takes a while. */
 function matrixOf(page) {

@@ -41,6 +41,28 @@ inTab('a quarantined document is released with a note, and the next one is confi
   );
 });
 
+inTab('an incident shows its attack as text, moves down when acknowledged, and is closed', 'incidents/shop', async (tab) => {
+  await tab.getByText('skep analysis send SOURCE FILE').waitFor();
+  const payload = '<script>alert(1)</script>';
+  const lines = ['203.0.113.1', '203.0.113.1', '203.0.113.2'].map((address) => ({ src_ip: address, payload }));
+  await cluster.call('POST', '/v1/analyses/batch', { type: 'threat', source: 'shop', lines });
+  await tab.reload();
+  const worst = tab.getByRole('article').first();
+  await worst.getByRole('heading', { name: '203.0.113.1' }).waitFor();
+  await worst.getByText('Script injection').waitFor();
+  await worst.getByText(payload).first().waitFor();
+  await press(worst, 'Acknowledge');
+  await tab.getByLabel('Note').fill('Blocked at the firewall');
+  await press(tab.getByRole('dialog'), 'Acknowledge');
+  await worst.getByRole('heading', { name: '203.0.113.2' }).waitFor();
+  await press(worst, 'Close');
+  await press(tab.getByRole('dialog'), 'Close');
+  await worst.getByText('Blocked at the firewall').waitFor();
+  await press(tab, 'Closed');
+  await worst.getByRole('heading', { name: '203.0.113.2' }).waitFor();
+  assert.deepEqual(await worst.getByRole('button').allTextContents(), ['Mark as expected']);
+});
+
 inTab('a failed delivery shows its answer, and is sent again with the same id', 'webhooks', async (tab) => {
   // 410 fails a delivery and pauses its webhook, so only the button can send it again.
   site.answers.set('/events', { status: 410 });

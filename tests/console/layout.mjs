@@ -55,6 +55,7 @@ async function fill() {
     await post('analyses', { type: 'anomaly', source: 'web-1', data: { at, cpu: i === 42 ? 97 : 30 + ((i * 7) % 9) } });
   }
   await post('analyses', { type: 'threat', source: 'gate', data: { src_ip: '203.0.113.7', failed_logins: 12 } });
+  await post('analyses', { type: 'threat', source: 'gate', data: { payload: `<script>alert(1)</script>${LONG}` } });
   await until('the first check', async () => (await cluster.call('GET', `/v1/watches/${watch.id}`))?.checks);
   site.answers.set('/hours', { html: hours('seven') });
   await post(`watches/${watch.id}/pause`);
@@ -70,6 +71,7 @@ async function fill() {
     `tenants/${cluster.tenant.id}`,
     'analyses/web-1',
     'events',
+    'incidents',
     'pipelines',
     `pipelines/${run.id}`,
     `schedules/${schedule.id}`,
@@ -86,6 +88,7 @@ const STEPS = {
     await tab.getByRole('region', { name: 'Content' }).getByText('It closes at seven.').waitFor();
     await tab.getByRole('alert').getByText(`frame ${site.url}/map`).waitFor();
   },
+  incidents: (tab) => tab.getByRole('list', { name: 'Lines' }).getByText(LONG).waitFor(),
   playground: (tab) => tab.locator('.verdict.stop').waitFor(),
   'analyses/web-1': (tab) => tab.getByRole('img', { name: /^cpu: \d+ values, 1 of them unusual$/u }).waitFor(),
 };

@@ -109,7 +109,7 @@ test('a viewer lands on the documents, is offered only reading, and signing out 
   const tab = await signedIn(user);
   await heading(tab, 'Documents');
   const pages = await railOf(tab);
-  assert.deepEqual(pages, ['Jobs', 'Quarantine', 'Documents', 'Search', 'Analyses', 'Pipelines', 'Schedules', 'Watches', 'Events', 'Webhooks', 'Usage and limits', 'Billing', 'Data protection', 'Account']);
+  assert.deepEqual(pages, ['Jobs', 'Quarantine', 'Documents', 'Search', 'Analyses', 'Incidents', 'Pipelines', 'Schedules', 'Watches', 'Events', 'Webhooks', 'Usage and limits', 'Billing', 'Data protection', 'Account']);
   for (const page of pages) {
     await goTo(tab, page);
     await heading(tab, page);

@@ -1,4 +1,6 @@
 // Analyses: the sources of a tenant and their findings. `#/analyses/SOURCE` draws the numbers of one against their baselines.
+import { Chart, figure } from '../analyses/chart.js';
+import { inWords } from '../analyses/words.js';
 import { call } from '../api.js';
 import { List, Table, act, bad, quiet, state, useRoute, write } from '../lists.js';
 import { Blank, Choice, Command, Field, Head, Loaded, Select, ask, html, n, some, tell, useData, when } from '../parts.js';
@@ -9,7 +11,6 @@ const FINDING = 0.5;
 const POINTS_MAX = 300;
 /** The API lists the analyses of all sources together; a chart reads at most so many pages of them. */
 const PAGES_MAX = 5;
-const figure = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 }).format;
 /** @param {string} name */
 const link = (name) => html`<a href=${`#/analyses/${encodeURIComponent(name)}`}>${name}</a>`;
 
@@ -26,14 +27,26 @@ const ANALYSES = [
   ['Measured', (one) => when(one.at)],
   ['Verdict', (one) => (one.score < FINDING ? one.verdict : bad(one.verdict))],
   ['Score', (one) => one.score.toFixed(2), 'num'],
-  ['Heaviest indicator', ({ indicators: [top] }) => top && html`${top.name} ${figure(top.value)} ${quiet(`instead of ${figure(top.expected)}`)}`, 'wrap'],
+  ['Heaviest indicator', ({ indicators: [top] }) => top && indicator(top), 'wrap'],
+  ['Ignored', (one) => omissions(one.ignored), 'wrap'],
 ];
+
+/** @param {Row} one */
+function indicator({ name, value, expected, weight, basis }) {
+  if (basis === 'rule') return html`${inWords(name)} ${value > 1 && quiet(`(${value})`)}`;
+  const comparison = basis !== 'stuck' && quiet(`instead of ${figure(expected)}`);
+  return html`${weight >= FINDING && `${inWords(basis)}: `}${name} ${figure(value)} ${comparison}`;
+}
+
+/** @param {Row[]} ignored */
+const omissions = (ignored = []) => ignored.map(({ field, reason }) => `${field}: ${reason}`).join('; ') || null;
 
 /** @param {{ rest: string[] }} props */
 export default function Analyses({ rest: [name] }) {
   const [verdict, setVerdict] = useState('anomaly');
   if (name) return html`<${Source} name=${name} />`;
-  return html`<${Head} title="Analyses" text="Each source learns the usual range of its numbers. A score from 0.5 is a finding.">${act('Analyse', () => analyse(''), 'button main')}<//>
+  return html`<${Head} title="Analyses" text="Each source learns the usual range of its numbers. A score from 0.5 is a finding.">
+    <a class="button" href="#/incidents">Incidents</a>${act('Analyse', () => analyse(''), 'button main')}<//>
     <${List} route="sources" query=${{ order: 'asc', limit: 10 }} columns=${SOURCES} blank=${html`<${Blank} title="No sources yet">
       <p>A source, such as a host, begins with its first measurement.</p><${Command} text="skep analysis run anomaly SOURCE FILE" /><//>`} />
     <section class="part"><div class="row results-head"><h2>Last 7 days</h2>
@@ -48,9 +61,9 @@ const analyse = (source, then) => ask('Analyse', html`<div class="fields"><${Fie
   act: 'Analyse',
   command: 'skep analysis run TYPE SOURCE FILE',
   done: async (/** @type {Row} */ form) => {
-    const { verdict, score } = await write('analyse', { body: { ...Object.fromEntries(form), data: JSON.parse(form.get('data')) } });
+    const { verdict, score, ignored } = await write('analyse', { body: { ...Object.fromEntries(form), data: JSON.parse(form.get('data')) } });
     then?.();
-    tell(`The verdict is ${verdict}, with a score of ${score.toFixed(2)}`);
+    tell(`The verdict is ${verdict}, with a score of ${score.toFixed(2)}${ignored ? `. Ignored ${omissions(ignored)}` : ''}`);
   },
 });
 
@@ -71,39 +84,22 @@ function Source({ name }) {
   const source = useRoute('source', { path: { name } });
   const one = source.value;
   const data = useData((/** @type {AbortSignal} */ abort) => recent(name, abort), [], 30_000);
-  return html`<${Head} title=${name} text=${one && html`${state(one.status)}, ${some(one.measurements, 'measurement')} since ${when(one.first_at)}, ${some(one.findings, 'finding')}`}>${act('Analyse', () => analyse(name, data.reload))}<//>
+  return html`<${Head} title=${name} text=${one && html`${state(one.status)}, ${some(one.measurements, 'measurement')} since ${when(one.first_at)}, ${some(one.findings, 'finding')}`}>
+    <a class="button" href=${`#/incidents/${encodeURIComponent(name)}`}>Incidents</a>${act('Analyse', () => analyse(name, data.reload))}<//>
     <${Loaded} data=${one ? data : source}>${(/** @type {Row[]} */ all) => {
       const findings = all.filter(({ score }) => score >= FINDING).reverse();
-      return html`${one.baselines.map((/** @type {Row} */ baseline) => html`<${Chart} baseline=${baseline} all=${all} />`)}
+      return html`${one.baselines.map((/** @type {Row} */ baseline) => html`<${Baseline} baseline=${baseline} all=${all} />`)}
         <section class="part"><h2>Findings</h2>${findings.length > 0 ? html`<${Table} columns=${ANALYSES} rows=${findings} />` : quiet(`There are none in the last ${n(all.length)} analyses.`)}</section>`;
     }}<//>`;
 }
 
-/** Positions are percentages, so that texts and dots keep their size at any width. @param {{ baseline: Row, all: Row[] }} props */
-function Chart({ baseline: { name, mean, deviation }, all }) {
-  /** @type {Row[]} */
-  const points = all.flatMap(({ at, indicators }) => indicators.filter((/** @type {Row} */ one) => one.name === name && one.basis !== 'rule').map((/** @type {Row} */ one) => ({ ...one, at: Date.parse(at) })));
+/** @param {{ baseline: Row, all: Row[] }} props */
+function Baseline({ baseline: { name, mean, deviation }, all }) {
+  const points = all.flatMap(({ at, indicators }) => indicators
+    .filter((/** @type {Row} */ one) => one.name === name && one.basis !== 'rule')
+    .map((/** @type {Row} */ one) => ({ ...one, at, finding: one.weight >= FINDING })));
   const head = html`<h2>${name}</h2>${quiet(`usually ${figure(mean)}, with a deviation of ${figure(deviation)}`)}`;
   if (points.length === 0) return html`<section class="part"><div class="row">${head}</div>${quiet('Values are drawn once the source has learnt: after 100 measurements or 3 days.')}</section>`;
   const band = [mean - 2 * deviation, mean + 2 * deviation];
-  const values = [...band, ...points.flatMap(({ value, expected }) => [value, expected])];
-  const low = Math.min(...values);
-  const high = Math.max(...values);
-  const began = points[0].at;
-  const ended = points.at(-1).at;
-  /** @param {number} at */
-  const x = (at) => 1 + ((at - began) / (ended - began || 1)) * 98;
-  /** @param {number} value */
-  const y = (value) => 79 - ((value - low) / (high - low || 1)) * 69;
-  /** @param {string} key */
-  const line = (key) => `M${points.map((one) => `${x(one.at).toFixed(2)} ${y(one[key]).toFixed(2)}`).join('L')}h0`;
-  const odd = points.filter(({ weight }) => weight >= FINDING);
-  return html`<section class="part"><div class="row">${head}<ul class="row push legend small"><li class="line">value</li><li class="ahead">expected</li><li class="band">two deviations</li><li class="loss">anomaly</li></ul></div>
-    <svg class="curve chart" role="img" aria-label=${`${name}: ${some(points.length, 'value')}, ${odd.length} of them unusual`}>
-      <rect class="band" width="100%" y=${`${y(band[1])}%`} height=${`${y(band[0]) - y(band[1])}%`} />
-      ${[low, high].map((value) => html`<line class="grid" x2="100%" y1=${`${y(value)}%`} y2=${`${y(value)}%`} />`)}
-      <svg viewBox="0 0 100 100" preserveAspectRatio="none"><path class="ahead" d=${line('expected')} /><path class="line" d=${line('value')} /></svg>
-      ${[low, high].map((value) => html`<text y=${`${y(value)}%`} dy=${value === high ? -4 : 14}>${figure(value)}</text>`)}
-      ${odd.map((one) => html`<circle class="loss" cx=${`${x(one.at)}%`} cy=${`${y(one.value)}%`} r="4"><title>${one.value} at ${when(one.at)}</title></circle>`)}
-      <text y="98%">${when(began)}</text><text x="100%" y="98%" text-anchor="end">${when(ended)}</text></svg></section>`;
+  return html`<section class="part"><${Chart} name=${name} points=${points} band=${band}>${head}<//></section>`;
 }

@@ -43,6 +43,8 @@ macro_rules! files {
 const PAGE: &str = include_str!("../../../console/index.html");
 /// Every other file, by its path.
 static FILES: &[(&str, &[u8])] = files![
+    "analyses/chart.js",
+    "analyses/words.js",
     "api.js",
     "app.js",
     "billing/chart.js",
@@ -77,6 +79,7 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/encryption.js",
     "pages/events.js",
     "pages/extraction.js",
+    "pages/incidents.js",
     "pages/job.js",
     "pages/jobs.js",
     "pages/keys.js",
