@@ -12,7 +12,7 @@ use crate::sweep::{Sweep, Sweeper};
 pub enum Export {
     /// They are exported, and imported again.
     With(Kind),
-    /// The export shows them as the API does, and an import leaves them out.
+    /// The export has them as they are stored, so they must have no secret. An import leaves them out.
     AsHistory,
     /// They follow from other records, so an import makes them again.
     Derived,

@@ -13,6 +13,7 @@ use protocol::records::Collection as _;
 use protocol::usage::DaysQuery;
 use protocol::versions::ProtocolRange;
 use serde::Serialize;
+use web::collections::{Collections, Export};
 use web::error::{Code, Problem, internal};
 use web::portable::Exported;
 use web::reads::{self, JobRange};
@@ -22,8 +23,6 @@ use super::line::Line;
 use super::source::{Cursor, PAGE, Source, repeated};
 use crate::erasures::record::Erasure;
 
-/// Collections that describe past work. None of them has a secret.
-const COLLECTIONS: [&str; 5] = ["analyses", "payments", "reviews", "schedule_runs", "watch_events"];
 /// A month ends so much earlier or later in the time zone of a tenant.
 const DAY_MS: u64 = 86_400_000;
 
@@ -42,8 +41,11 @@ pub(super) async fn write(
     }
     history.erasures().await?;
     history.jobs().await?;
-    for collection in COLLECTIONS {
-        history.collection(collection).await?;
+    for declared in &source.app.feature::<Collections>()?.declared {
+        // Erasures were written with their certificates.
+        if matches!(declared.export, Export::AsHistory) && declared.name != Erasure::NAME {
+            history.collection(declared.name).await?;
+        }
     }
     history.usage().await?;
     history.invoices().await?;
