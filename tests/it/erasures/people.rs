@@ -88,6 +88,7 @@ async fn after_an_erasure_by_address_only_what_remains_names_is_left() {
             same(kind, &json!(certificate.erased)[kind], &json!(1))?;
         }
         ensure!(certificate.remains.join(" ").contains("client addresses and user agents"));
+        ensure!(certificate.remains.join(" ").contains("log lines and addresses"));
         let export = desk.get("/v1/export").await?.text();
         ensure!(export.contains(&certificate.subject) && !export.contains("praline"));
         let has_client = |text: &str| text.contains("toffee") || text.contains("\"127.0.0.1\"");

@@ -17,8 +17,9 @@ use web::error::{Code, Problem};
 use super::record::Erasure;
 
 /// The data that an erasure keeps, in the words of the certificate.
-const REMAINS: [&str; 3] = [
+const REMAINS: [&str; 4] = [
     "jobs, schedules and analyses, with the texts that were sent to them",
+    "incidents and their sources, with log lines and addresses",
     "ids of documents and names of users in the audit and in this erasure",
     "other uploads and documents with the same content",
 ];
