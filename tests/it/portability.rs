@@ -171,6 +171,7 @@ async fn a_tenant_moves_to_another_cluster_although_its_new_owner_is_killed() ->
     let webhook = json!({"url": site.url("/hook"), "events": ["job.failed"]});
     let secret = text(&from.send("POST /v1/webhooks", webhook).await?, "secret")?;
     from.send("POST /v1/watches", json!({"url": site.url("/page"), "every_s": 86_400})).await?;
+    tests::routes::open_incident(&old.url(0), &from.account.key, "gate").await?;
     let before = from.reads(&id).await?;
     let directory = tempfile::tempdir()?;
     let directory = directory.path();
@@ -182,6 +183,7 @@ async fn a_tenant_moves_to_another_cluster_although_its_new_owner_is_killed() ->
     let counts = manifest(&tar)?;
     same("versions", &counts["records"]["document_versions"], &json!(DOCUMENTS + VERSIONS))?;
     same("results", &counts["history"]["results"], &json!(1))?;
+    same("incidents", &counts["history"]["incidents"], &json!(1))?;
     let everything = String::from_utf8_lossy(&tar);
     for hidden in ["$argon2", &secret, &from.account.key] {
         ensure!(!everything.contains(hidden), "the export has {hidden}");

@@ -82,6 +82,7 @@ pub async fn fixtures(routes: &[Route<'_>], url: &str, key: &str, site: &str) ->
         let id = id_of(&create(name, &ids).await?);
         ids.entry(kind).or_insert_with(|| id.unwrap_or_default());
     }
+    ids.insert("incidents", open_incident(url, key, "gate").await?);
     let text = |upload: &Value, pointer| {
         upload.pointer(pointer).and_then(Value::as_str).map(str::to_owned).context("no upload")
     };
@@ -97,6 +98,16 @@ pub async fn fixtures(routes: &[Route<'_>], url: &str, key: &str, site: &str) ->
     // Other routes complete the first file, after which it takes no content.
     ids.insert("signed", target(&create("POST /v1/uploads", &ids).await?)?);
     Ok(ids)
+}
+
+/// Opens an incident whose line has the name of its source, and returns its id.
+pub async fn open_incident(url: &str, key: &str, source: &str) -> Result<String> {
+    let event = json!({"src_ip": "203.0.113.7", "payload": format!("<script>{source}()</script>")});
+    let threat = json!({"type": "threat", "source": source, "data": event});
+    let request = Request::post("/v1/analyses").json(threat.to_string()).bearer(key);
+    let analysis = request.send(url).await?.json()?;
+    let id = analysis["incidents"][0].as_str().map(str::to_owned);
+    id.with_context(|| format!("no incident: {analysis}"))
 }
 
 pub fn id_of(created: &Value) -> Option<String> {

@@ -13,6 +13,7 @@ use protocol::records::Query;
 use protocol::{Digest, TenantId};
 use raft::state_machine::owners::{BlobOwner, OwnerCursor};
 use serde_json::{Value, json};
+use tests::routes::open_incident;
 use tests::{Cluster, Options};
 
 use super::reads::{self, Ids};
@@ -137,6 +138,7 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
         ("features", "new".to_owned()),
         ("webhooks", create("POST /v1/webhooks", webhook).await?),
         ("analyses", create("POST /v1/analyses", threat).await?),
+        ("incidents", open_incident(&cluster.url(0), &cluster.tenant()?.api_key, "gate").await?),
         ("jobs", create("POST /v1/jobs", scan).await?),
         ("schedules", create("POST /v1/schedules", schedule).await?),
         ("watches", create("POST /v1/watches", watch).await?),

@@ -54,11 +54,12 @@ const FOREIGN: [&str; 8] = [
 /// Routes for operators outside of `/admin/v1`.
 const OPERATORS: [&str; 4] = ["/v1/tenants", "/v1/plans", "/v1/models", "/v1/exports/models"];
 /// Routes with the scopes of jobs.
-const LIKE_JOBS: [&str; 11] = [
+const LIKE_JOBS: [&str; 12] = [
     "/v1/analyses",
     "/v1/events",
     "/v1/exports/jobs",
     "/v1/exports/questions",
+    "/v1/incidents",
     "/v1/pipelines",
     "/v1/runs",
     "/v1/schedules",
@@ -216,6 +217,7 @@ impl Route {
             "/v1/mbom" | "/v1/extract" | "/v1/anonymize" => 16 << 20,
             "/v1/documents" | "/v1/documents/{id}/text" => 64 << 20,
             "/redline/documents" | "/redline/documents/{id}/append" => 64 << 20,
+            "/v1/analyses/batch" => 8 << 20,
             "/mcp" => 4 << 20,
             path if ["/lakera/", "/litellm/", "/openai/"].iter().any(|it| path.starts_with(it)) => {
                 16 << 20

@@ -59,6 +59,7 @@ fn other_work(lease: &str, site: &Site) -> Vec<Row> {
     let tool = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call",
         "params": {"name": "search", "arguments": {"query": QUESTION}}});
     let threat = json!({"id": "a", "type": "threat_analysis", "data": {"payload": "a"}});
+    let batch = json!({"type": "threat", "source": "web", "lines": ["one", "", "two"]});
     vec![
         row("POST /v1/scan", json!({"docs": documents(1, 3)}), "documents", 3),
         row("POST /v1/analyze", json!({"texts": texts}), "documents", 2),
@@ -77,6 +78,7 @@ fn other_work(lease: &str, site: &Site) -> Vec<Row> {
         row("POST /v1/crawls", json!({"url": site.url("/"), "max_pages": 3}), "pages", 3),
         row("POST /v1/watches", json!({"url": pages[0], "every_s": 86_400}), "pages", 1),
         row("POST /v1/analyses", measurement(1), "analyses", 1),
+        row("POST /v1/analyses/batch", batch, "analyses", 2),
         row("POST /smartcompute/analyze", threat, "analyses", 1),
         row("POST /v1/jobs", job("analyze", &measurements), "analyses", 1),
     ]

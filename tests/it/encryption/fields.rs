@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::Request;
+use tests::routes::open_incident;
 
 use super::{WORD, send};
 use crate::backup::WITHIN;
@@ -76,6 +77,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
     });
     let mut created = BTreeMap::from([
         ("/v1/documents".to_owned(), document.clone()),
+        ("/v1/incidents".to_owned(), open_incident(&node, key, WORD).await?),
         ("/v1/jobs".to_owned(), job),
     ]);
     let mut unreached = Vec::new();
@@ -118,6 +120,8 @@ fn additions(document: &str, provider: &Provider) -> Value {
         "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
         "PATCH /redline/documents/{id}": {"changes": [change]},
         "PUT /v1/identity-provider": {"issuer": provider.settings()["issuer"], "roles": {WORD: "viewer"}},
+        "POST /v1/analyses/batch": {"type": "threat", "lines": [format!("sshd[1]: Failed password for {WORD} from 203.0.113.8 port 4000 ssh2")]},
+        "PATCH /v1/incidents/{id}": {"status": "acknowledged"},
         "POST /v1/jobs": {"documents": documents},
         "POST /v1/users/{name}/handover": {"to": "successor", "dry_run": true},
         "PUT /v1/pipelines/{name}": {"steps": [{"name": WORD, "type": "scan"}]},

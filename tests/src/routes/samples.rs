@@ -115,6 +115,11 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/analyses" => {
             json!({"type": "threat", "source": "web", "data": {"payload": "A…"}})
         }
+        "POST /v1/analyses/batch" => {
+            json!({"type": "threat", "source": "web", "lines": ["Line #…"]})
+        }
+        "PUT /v1/sources/{name}/settings" => json!({"silence_after_s": 3600}),
+        "PATCH /v1/incidents/{id}" => json!({"status": "acknowledged", "note": "Seen…"}),
         "POST /smartcompute/analyze" => {
             json!({"id": "a", "type": "threat_analysis", "data": {"payload": "A…"}})
         }
