@@ -30,6 +30,7 @@ pub mod extract;
 pub mod feed;
 pub mod flags;
 pub mod groups;
+pub mod incidents;
 pub mod jobs;
 pub mod keys;
 pub mod limits;
