@@ -5,15 +5,32 @@ use std::path::PathBuf;
 use client::all_pages;
 use client::analyses::NewAnalysis;
 
+use crate::Context;
 use crate::failure::Failure;
-use crate::{Context, input};
 
-const ANALYSIS: &[&str] = &["id", "source", "at", "verdict", "score", "indicators"];
+mod fingerprint;
+mod follow;
+mod growing;
+mod lines;
+mod log_file;
+mod pipe;
+mod report;
+mod rows;
+mod send;
+mod sender;
+mod settings;
+mod single;
+mod zone;
+
+pub use send::SendArgs;
+pub use settings::SetArgs;
+
 const SOURCE: &[&str] = &["name", "status", "measurements", "findings", "last_at", "baselines"];
-const FILE_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    /// Send the new lines of logs, and print their incidents
+    Send(SendArgs),
     /// Analyse the lines of a file in order; the source learns from them
     Run {
         /// The type of the analysis
@@ -21,7 +38,7 @@ pub enum Command {
         kind: String,
         /// The source, which names the baselines
         source: String,
-        /// A file with one JSON object in each line, such as {"cpu": 31.5}; `-` for stdin
+        /// A file with one JSON object in each line, such as {"cpu": 31.5}, or a log for threats; `-` for stdin
         file: PathBuf,
     },
     /// One analysis
@@ -37,6 +54,8 @@ pub enum Command {
     },
     /// All sources
     Sources,
+    /// Show or change the settings of a source
+    Set(SetArgs),
     /// Delete the baselines of a source
     Forget {
         /// The source
@@ -49,28 +68,17 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let output = context.output;
     match command {
         Command::Run { kind, source, file } => {
-            let text = input::text(&file, FILE_BYTES_MAX, output)
-                .map_err(|why| input::failure(&file, why))?;
-            let lines: Result<Vec<_>, _> =
-                serde_json::Deserializer::from_str(&text).into_iter().collect();
-            let (mut new, mut done) =
-                (NewAnalysis { kind, source, ..NewAnalysis::default() }, Vec::new());
-            let sent = async {
-                for data in lines.map_err(|why| input::failure(&file, why))? {
-                    new.data = data;
-                    done.push(client.create_analysis(&new).await?.body);
-                }
-                Ok(())
-            }
-            .await;
-            // The source has learned the lines before a failure, so they are printed too.
-            output.items(&done, ANALYSIS)?;
-            return sent;
+            let new = NewAnalysis { kind, source, ..NewAnalysis::default() };
+            single::run(new, &file, &client, output).await?;
         }
-        Command::Get { id } => output.items(&[client.analysis(&id).await?.body], ANALYSIS)?,
+        Command::Send(args) => Box::pin(send::run(args, client, output)).await?,
+        Command::Set(args) => settings::run(args, &client, output).await?,
+        Command::Get { id } => {
+            output.items(&[client.analysis(&id).await?.body], single::COLUMNS)?
+        }
         Command::List { verdict } => {
             let all = all_pages(async |cursor| client.analyses(verdict.as_deref(), cursor).await);
-            output.items(&all.await?, ANALYSIS)?;
+            output.items(&all.await?, single::COLUMNS)?;
         }
         Command::Sources => {
             output.items(&all_pages(async |cursor| client.sources(cursor).await).await?, SOURCE)?

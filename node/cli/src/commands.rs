@@ -6,8 +6,8 @@ use futures::future::LocalBoxFuture;
 use crate::failure::Failure;
 use crate::{
     Context, analysis, anonymize, audit, billing, collection, dataset, documents, email, erasure,
-    events, export, extract, feedback, file, group, init, job, key, limits, mbom, mcp, model,
-    operator_key, outbox, password, pipeline, plan, proxy, quarantine, role, scan, schedule,
+    events, export, extract, feedback, file, group, incident, init, job, key, limits, mbom, mcp,
+    model, operator_key, outbox, password, pipeline, plan, proxy, quarantine, role, scan, schedule,
     search, second_factor, session, sign_in_rules, sso, tenant, usage, user, watch, webhook,
 };
 
@@ -40,6 +40,9 @@ pub enum Command {
     /// Find anomalies in numbers and threats in events
     #[command(subcommand)]
     Analysis(analysis::Command),
+    /// Review the incidents that analyses have found
+    #[command(subcommand)]
+    Incident(incident::Command),
     /// Define pipelines, and start their runs
     #[command(subcommand)]
     Pipeline(pipeline::Command),
@@ -172,6 +175,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Extract(args) => extract::extract(args, context).await,
         Command::Crawl(args) => extract::crawl(args, context).await,
         Command::Analysis(command) => analysis::run(command, context).await,
+        Command::Incident(command) => incident::run(command, context).await,
         Command::Pipeline(command) => pipeline::define(command, context).await,
         Command::Run(command) => pipeline::run(command, context).await,
         Command::Events(command) => events::run(command, context).await,

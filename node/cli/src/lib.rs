@@ -18,6 +18,7 @@ pub mod extract;
 pub mod feedback;
 pub mod file;
 pub mod group;
+pub mod incident;
 pub mod init;
 pub mod job;
 pub mod key;

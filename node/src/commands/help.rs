@@ -11,7 +11,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ),
     (
         "Scans and analyses",
-        &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis"],
+        &["scan", "anonymize", "file", "quarantine", "dataset", "mbom", "analysis", "incident"],
     ),
     ("Data protection", &["erasure", "collection"]),
     ("Background work", &["job", "pipeline", "run", "schedule", "events", "webhook", "outbox"]),
