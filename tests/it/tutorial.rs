@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tests::tree::{read, root};
 use tests::{Probe, READY_WITHIN, free_ports, until};
 
-use crate::stage::{NODES, skipped};
+use crate::stage::{NODES, on_shared_nodes, skipped};
 
 mod production;
 
@@ -69,6 +69,26 @@ async fn the_commands_of_the_guide_to_single_sign_on_print_what_it_shows() -> Re
     let reader = Reader { settings: "fetch.allow=127.0.0.1", ..Reader::new(directory.path())? };
     fs::write(reader.folder.join("secret.txt"), "a secret")?;
     reader.follow(&page).await
+}
+
+#[tier::api]
+async fn the_commands_of_the_guide_to_logs_print_what_it_shows() {
+    on_shared_nodes(async |cluster| {
+        let page = "node/docs/guides/logs.md";
+        if lacks_tools(page) {
+            return Ok(());
+        }
+        let directory = tempfile::tempdir()?;
+        let http_port = cluster.url(0).rsplit(':').next().context("a port")?.parse()?;
+        let reader = Reader { http_port, ..Reader::new(directory.path())? };
+        // The shared nodes stand in for `skep dev`.
+        let dev = serde_json::json!({"tenant": {"api_key": cluster.tenant()?.api_key}});
+        fs::create_dir(reader.folder.join(".skep"))?;
+        fs::write(reader.folder.join(".skep/dev.json"), dev.to_string())?;
+        let steps = steps(&read(&root().join(page)))?;
+        compare(&steps, &reader.run(&steps, COMMANDS_WITHIN).await?)
+    })
+    .await;
 }
 
 async fn check_with_tools(page: &str) -> Result<()> {
