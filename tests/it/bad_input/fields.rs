@@ -186,18 +186,13 @@ fn recurring_and_analyses(fields: &mut Fields<'_>) {
     fields.wrong("POST /v1/webhooks/1/rotate", &rotation, &["/overlap_s", "/secret"]);
     let watch = json!({"every_s": 59, "threshold": 2});
     fields.wrong("POST /v1/watches", &watch, &["/url", "/every_s", "/threshold"]);
-    for (kind, data, pointers) in [
-        ("anomaly", json!({}), &["/data"][..]),
-        (
-            "anomaly",
-            json!({"a/b": "1", "c": 1e300, "at": 5}),
-            &["/data/a~1b", "/data/c", "/data/at"],
-        ),
-        ("threat", json!({"src_ip": "x", "dst_port": 65_536}), &["/data/src_ip", "/data/dst_port"]),
+    for (data, pointers) in [
+        (json!({}), &["/data"][..]),
+        (json!({"a/b": "x", "c": 1e300, "at": 5}), &["/data/a~1b", "/data/c", "/data/at"]),
     ] {
         fields.wrong(
             "POST /v1/analyses",
-            &json!({"type": kind, "source": "a", "data": data}),
+            &json!({"type": "anomaly", "source": "a", "data": data}),
             pointers,
         );
     }

@@ -1,20 +1,33 @@
-//! Reads the `data` of an analysis, the same way for requests and for documents of jobs.
+//! Reads measurements, JSON events and lines of logs. An odd field costs only that field.
 
-use std::net::IpAddr;
+mod access;
+mod addresses;
+mod draft;
+mod error_logs;
+mod events;
+mod evidence;
+mod lines;
+mod logins;
+mod measurements;
+mod names;
+mod sshd;
+mod syslog;
+#[cfg(test)]
+mod tests;
+mod times;
 
+use api::analyses::IgnoredField;
+use jiff::tz::TimeZone;
 use protocol::Time;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use super::threats::Event;
+use self::draft::Draft;
+pub(crate) use self::evidence::excerpt;
+use self::times::Clock;
+use super::event::Event;
 
-const NAME_BYTES_MAX: usize = 64;
-/// The square of a number must fit the stored form of a variance.
-const NUMBER_MAX: f64 = 1e18;
-/// Bytes of all texts of an event together.
-const TEXT_BYTES_MAX: usize = 64 << 10;
-/// Numbers of an event that name something and measure nothing.
-const IDENTIFIERS: [&str; 6] = ["id", "pid", "protocol", "src_port", "status", "timestamp"];
+const NO_NUMBER: &str = "must have a number at its top level";
 
 /// The type of an analysis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -43,92 +56,123 @@ pub struct BadField {
     pub detail: &'static str,
 }
 
+/// The innermost format that was recognised in a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Json,
+    Syslog,
+    Sshd,
+    Firewall,
+    Access,
+    Error,
+    Text,
+}
+
+impl Format {
+    /// The name in the API.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Json => "json",
+            Self::Syslog => "syslog",
+            Self::Sshd => "sshd",
+            Self::Firewall => "firewall",
+            Self::Access => "access",
+            Self::Error => "error",
+            Self::Text => "text",
+        }
+    }
+}
+
 /// One measurement or event.
 #[derive(Clone, Debug)]
 pub struct Observation {
     pub kind: Kind,
     pub at: Time,
-    pub(super) numbers: Vec<(String, f64)>,
-    pub(super) event: Event,
+    /// The data gave the time, or an earlier line did.
+    pub(crate) has_time: bool,
+    pub(crate) numbers: Vec<(String, f64)>,
+    pub(crate) event: Event,
+    pub(crate) ignored: Vec<IgnoredField>,
+    pub(crate) format: Format,
 }
 
 impl Observation {
-    /// Reads the fields of `data`. The error has every mistake, and at least one.
+    /// Reads the fields of `data`. Only an anomaly without a usable number is an error, which has every mistake, and
+    /// at least one.
     pub fn read(
         kind: Kind,
         data: impl IntoIterator<Item = (String, Value)>,
         now: Time,
     ) -> Result<Self, Vec<BadField>> {
-        let mut observation = Self { kind, at: now, numbers: Vec::new(), event: Event::default() };
-        let mut mistakes = Vec::new();
-        for (name, value) in data {
-            if let Err(detail) = observation.add(&name, &value) {
-                let pointer = format!("/data/{}", name.replace('~', "~0").replace('/', "~1"));
-                mistakes.push(BadField { pointer, detail });
-            }
-        }
-        // A time in the future would count as days of history and end the learning of the source.
-        observation.at = observation.at.min(now);
-        if kind == Kind::Anomaly && observation.numbers.is_empty() && mistakes.is_empty() {
-            mistakes.push(BadField {
-                pointer: "/data".to_owned(),
-                detail: "must have a number at its top level",
-            });
-        }
-        if mistakes.is_empty() { Ok(observation) } else { Err(mistakes) }
+        Self::of_fields(kind, &data.into_iter().collect(), &Clock::new(TimeZone::UTC, now))
     }
 
-    fn add(&mut self, name: &str, value: &Value) -> Result<(), &'static str> {
-        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
-            return Err("must have a name of 1 to 64 bytes without control characters");
+    fn of_fields(
+        kind: Kind,
+        fields: &Map<String, Value>,
+        clock: &Clock,
+    ) -> Result<Self, Vec<BadField>> {
+        let mut draft = Draft::new(kind, Format::Json, clock);
+        match kind {
+            Kind::Threat => events::read(&mut draft, fields),
+            Kind::Anomaly => measurements::read(&mut draft, fields)?,
         }
-        let (text, event) = (value.as_str().unwrap_or_default(), &mut self.event);
-        match name {
-            _ if value.is_null() && (name == "at" || self.kind == Kind::Threat) => {}
-            "at" => self.at = time(text).ok_or("must be a time like 2027-01-31T12:00:00Z")?,
-            _ if self.kind == Kind::Anomaly => return self.add_number(name, value),
-            "src_ip" => {
-                let address: IpAddr = text.parse().map_err(|_| "must be an IP address")?;
-                event.address = Some(address.to_canonical());
-            }
-            "dst_port" => {
-                let port = value.as_u64().and_then(|port| port.try_into().ok());
-                event.port = Some(port.ok_or("must be an integer, 0 to 65535")?);
-            }
-            "country" if (1..=NAME_BYTES_MAX).contains(&text.len()) => event.set_country(text),
-            "country" => return Err("must be a text of 1 to 64 bytes"),
-            "failed_logins" => {
-                event.failed_logins = Some(value.as_u64().ok_or("must be an integer from 0")?)
-            }
-            _ if value.is_number() && (IDENTIFIERS.contains(&name) || name.ends_with("_id")) => {}
-            _ if value.is_number() => return self.add_number(name, value),
-            _ => return self.add_texts(value),
-        }
-        Ok(())
-    }
-
-    fn add_number(&mut self, name: &str, value: &Value) -> Result<(), &'static str> {
-        let number = value.as_f64().filter(|number| number.abs() <= NUMBER_MAX);
-        self.numbers.push((name.to_owned(), number.ok_or("must be a number, -1e18 to 1e18")?));
-        Ok(())
-    }
-
-    fn add_texts(&mut self, value: &Value) -> Result<(), &'static str> {
-        match value {
-            Value::String(text) if self.event.text.len() + text.len() > TEXT_BYTES_MAX => {
-                Err("makes the texts of the event longer than 64 KiB")
-            }
-            Value::String(text) => {
-                self.event.add_text(text);
-                Ok(())
-            }
-            Value::Array(items) => items.iter().try_for_each(|item| self.add_texts(item)),
-            Value::Object(fields) => fields.values().try_for_each(|item| self.add_texts(item)),
-            Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
-        }
+        Ok(draft.finish(serde_json::to_string(fields).unwrap_or_default()))
     }
 }
 
-fn time(text: &str) -> Option<Time> {
-    text.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok().map(Time)
+/// Reads the lines of one log, in their order.
+#[derive(Debug)]
+pub struct LineReader {
+    kind: Kind,
+    clock: Clock,
+    previous: Option<Time>,
+}
+
+impl LineReader {
+    /// Times without an offset are in `zone`.
+    #[must_use]
+    pub fn new(kind: Kind, zone: TimeZone, now: Time) -> Self {
+        Self { kind, clock: Clock::new(zone, now), previous: None }
+    }
+
+    /// Reads a line of text, or one that is a JSON object. Only lines for anomalies can fail.
+    pub fn read(&mut self, line: &str) -> Result<Observation, &'static str> {
+        let line = lines::clean(line);
+        if let Some(fields) = lines::object(&line) {
+            return self.read_object(&fields);
+        }
+        if self.kind == Kind::Anomaly {
+            return Err("must be a JSON object");
+        }
+        let mut draft = Draft::new(self.kind, Format::Text, &self.clock);
+        let judged = draft.limit("line", &line);
+        lines::read(&mut draft, judged, "");
+        let mut observation = draft.finish(line.into_owned());
+        if observation.has_time {
+            self.previous = Some(observation.at);
+        } else if let Some(previous) = self.previous {
+            observation.at = previous;
+            observation.has_time = true;
+        }
+        Ok(observation)
+    }
+
+    /// Reads an event or a measurement. Without a time of its own it has the present one.
+    pub fn read_object(
+        &mut self,
+        fields: &Map<String, Value>,
+    ) -> Result<Observation, &'static str> {
+        let observation =
+            Observation::of_fields(self.kind, fields, &self.clock).map_err(|_| NO_NUMBER)?;
+        if observation.has_time {
+            self.previous = Some(observation.at);
+        }
+        Ok(observation)
+    }
+
+    /// Sets the time of the line before the next one.
+    pub(crate) fn continue_from(&mut self, at: Time) {
+        self.previous = Some(at);
+    }
 }
