@@ -1,30 +1,42 @@
-//! Learns the usual values of one number, such as `cpu`, and scores new ones. A band is a range of usual values. A
-//! value is compared with three bands: of all values, of its hour of the day, and of the level, which is a moving
-//! average. The constants were chosen on the tuning half of `benches anomalies`.
+//! Learns the usual values of one number, such as `cpu`, and scores new ones by each [`Basis`]. The constants were
+//! chosen on the tuning half of `benches anomalies`. Invariant: storing and loading a series changes no later result.
 
 use api::analyses::{Baseline, Indicator};
 use protocol::Time;
 use serde::{Deserialize, Serialize};
 
-use super::{History, rounded};
+use super::{History, LEARNING_SAMPLES, rounded};
 
-/// A band reaches this many standard deviations from its mean.
-const DEVIATIONS: f64 = 5.0;
-/// A band reaches this far beyond the extremes that it has learned.
-const MARGIN: f64 = 1.1;
-/// Samples that mean and variance remember. Extremes fade ten times slower.
-const MEMORY: f64 = 2000.0;
-/// A series has bursts if its usual values have been this many deviations away. Only then do findings widen its
-/// extremes, so a steady series reports the same spike every time.
-const BURST_DEVIATIONS: f64 = 4.0;
-/// One finding widens the extremes to at most this many times the band.
-const GROWTH_MAX: f64 = 3.0;
+mod band;
+mod block;
+mod disturbance;
+mod drift;
+mod packed;
+mod profile;
+mod stuck;
+#[cfg(test)]
+mod tests;
+mod week;
+
+use band::{Band, Comparison};
+use disturbance::{Disturbance, Reading};
+use drift::Drift;
+use stuck::Repeats;
+use week::Week;
+
+const HOUR_MS: u64 = 3_600_000;
 /// A series has a daily rhythm if the variance within its hours is below this share of the whole.
 const RHYTHM: f64 = 0.3;
 /// Share of a value in the level.
 const SMOOTHING: f64 = 0.1;
-/// Samples of a band before it judges.
-const SAMPLES_MIN: u16 = 3;
+/// While a series is calm, a narrower band of the level finds the onset of a slow change.
+const ONSET_DEVIATIONS: f64 = 3.5;
+/// Least reach of that band, in deviations of the values. The level of plain noise stays within it.
+const ONSET_FLOOR: f64 = 1.3;
+/// Samples before jumps are judged: more than a day at one in five minutes.
+const JUMP_SAMPLES_MIN: u16 = 300;
+/// Reach of the band of jumps. It is wide, because it adds to the false findings of the others.
+const JUMP_DEVIATIONS: f64 = 8.0;
 
 /// The baseline of one number of a source.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -34,42 +46,55 @@ pub(super) struct Series {
     hours: [Band; 24],
     level: f64,
     levels: Band,
+    #[serde(default, with = "packed")]
+    patterns: Patterns,
+}
+
+/// The course of a series over time. Its stored form has no names, so the fields here and in its parts keep their order
+/// and types. New state needs a new field of [`Series`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Patterns {
+    /// Distances of the values from the level.
+    jumps: Band,
+    week: Week,
+    drift: Drift,
+    repeats: Repeats,
+    disturbance: Option<Disturbance>,
 }
 
 impl Series {
     /// Returns the comparison in which the value is most unusual, or `None` while the series learns.
     pub(super) fn observe(&mut self, name: &str, value: f64, at: Time) -> Option<Indicator> {
-        let is_ready = self.history.is_enough(at);
-        let has_rhythm = self.history.spans_days(at) && self.has_rhythm();
-        let of_hour = &mut self.hours[(at.0 / 3_600_000 % 24) as usize];
-        // An hour has few samples, which may be close together by chance.
-        let hour =
-            of_hour.compare(value, self.overall.variance.sqrt() / 2.0).filter(|_| has_rhythm);
-        let overall = self.overall.compare(value, 0.0).filter(|_| is_ready);
-        let clipped = self.overall.learn(value, overall);
-        of_hour.learn(if hour.is_some() { value } else { clipped }, hour);
-
-        self.level +=
-            (clipped - self.level) * if self.history.samples == 0 { 1.0 } else { SMOOTHING };
-        // The level needs many samples to show its spread, and half a deviation is no shift.
-        let level = self.levels.compare(self.level, self.overall.variance.sqrt() / 2.0);
-        let level = level.filter(|_| self.history.samples >= super::LEARNING_SAMPLES);
-        self.levels.learn(self.level, level);
-        // The level trails: a value that is on its way back is no finding.
-        let level = level.filter(|level| (value - self.level) * level.offset >= 0.0);
+        let worst = self.compare_and_learn(value, at);
+        let weight = worst.map_or(0.0, |(_, compared)| rounded(compared.weight()));
         self.history.add(at);
-
-        let all = [("level", level), ("overall", overall), ("hour", hour)];
-        let all = all.into_iter().filter_map(|(basis, compared)| Some((basis, compared?)));
-        let (basis, worst) = all.max_by(|(_, a), (_, b)| a.weight().total_cmp(&b.weight()))?;
-        let (name, basis) = (name.to_owned(), basis.to_owned());
+        let reading = Reading {
+            at: self.history.last,
+            weight,
+            level: self.level,
+            is_periodic: self.patterns.week.has_rhythm()
+                || self.history.spans_days(at) && self.has_rhythm(),
+            deviation: self.overall.variance.sqrt(),
+            mean: self.overall.mean,
+            persists: self.patterns.drift.is_likely() || self.patterns.repeats.is_stuck(),
+        };
+        self.patterns.disturbance = match self.patterns.disturbance {
+            Some(disturbance) => disturbance.after(reading),
+            None => Disturbance::begun_by(reading),
+        };
+        let (basis, Comparison { expected, .. }) = worst?;
         Some(Indicator {
-            name,
+            name: name.to_owned(),
             value,
-            expected: worst.expected,
-            weight: rounded(worst.weight()),
-            basis,
+            expected,
+            weight,
+            basis: basis.name().to_owned(),
         })
+    }
+
+    /// True from a finding until the series is calm again.
+    pub(super) fn is_disturbed(&self) -> bool {
+        self.patterns.disturbance.is_some()
     }
 
     pub(super) fn shown(&self, name: &str) -> Baseline {
@@ -86,100 +111,122 @@ impl Series {
         }
     }
 
+    fn compare_and_learn(&mut self, value: f64, at: Time) -> Option<(Basis, Comparison)> {
+        let bands = self.observe_bands(value, at);
+        let Patterns { week, drift, repeats, .. } = &mut self.patterns;
+        let weekly = week.compare(value, at);
+        let mut drifted = None;
+        let mut stuck = None;
+        // A late or resent value says nothing about the course.
+        if at > self.history.last {
+            week.learn(value, at);
+            drifted = drift.observe(value, at, week);
+            stuck = repeats.observe(value, self.overall.mean);
+        }
+        let is_usual_for_week = weekly.is_some_and(|weekly| !weekly.is_outside());
+        let bands = bands.into_iter().filter(|_| !is_usual_for_week);
+        let all =
+            bands.chain([(Basis::Week, weekly), (Basis::Drift, drifted), (Basis::Stuck, stuck)]);
+        let all = all.filter_map(|(basis, compared)| Some((basis, compared?)));
+        let (basis, worst) = all.max_by(|(_, a), (_, b)| a.weight().total_cmp(&b.weight()))?;
+        // These two are reported once, so they give their name to a heavier finding.
+        Some(match (stuck, drifted) {
+            (Some(Comparison { expected, .. }), _) => {
+                (Basis::Stuck, Comparison { expected, ..worst })
+            }
+            (None, Some(Comparison { expected, .. })) => {
+                (Basis::Drift, Comparison { expected, ..worst })
+            }
+            (None, None) => (basis, worst),
+        })
+    }
+
+    fn observe_bands(&mut self, value: f64, at: Time) -> [(Basis, Option<Comparison>); 4] {
+        let is_ready = self.history.is_enough(at);
+        let has_rhythm = self.history.spans_days(at) && self.has_rhythm();
+        let of_hour = &mut self.hours[(at.0 / HOUR_MS % 24) as usize];
+        // An hour has few samples, which may be close together by chance.
+        let hour =
+            of_hour.compare(value, self.overall.variance.sqrt() / 2.0).filter(|_| has_rhythm);
+        let overall = self.overall.compare(value, 0.0).filter(|_| is_ready);
+        let clipped = self.overall.learn(value, overall);
+        of_hour.learn(if hour.is_some() { value } else { clipped }, hour);
+        // A daily rhythm has jumps of its own, and its hours judge them.
+        let jump = self
+            .observe_jump(value)
+            .filter(|_| !has_rhythm && !overall.is_some_and(Comparison::is_outside));
+        let level = self.observe_level(value, clipped);
+        [
+            (Basis::Level, jump),
+            (Basis::Level, level),
+            (Basis::Overall, overall),
+            (Basis::Hour, hour),
+        ]
+    }
+
+    /// Finds a spike that the overall band misses because the level has wandered or shifted.
+    fn observe_jump(&mut self, value: f64) -> Option<Comparison> {
+        if self.history.samples == 0 {
+            return None;
+        }
+        let jumps = &mut self.patterns.jumps;
+        let jump = value - self.level;
+        let compared = jumps.compare_within(JUMP_DEVIATIONS, jump, self.overall.resolution());
+        let compared = compared.filter(|_| jumps.samples >= JUMP_SAMPLES_MIN);
+        // Unclipped, so that a jump that recurs, such as a nightly cleanup, is reported once.
+        jumps.learn(jump, None);
+        let compared = compared.filter(|compared| compared.is_outside())?;
+        Some(Comparison { expected: self.level + compared.expected, ..compared })
+    }
+
+    fn observe_level(&mut self, value: f64, clipped: f64) -> Option<Comparison> {
+        self.level +=
+            (clipped - self.level) * if self.history.samples == 0 { 1.0 } else { SMOOTHING };
+        let deviation = self.overall.variance.sqrt();
+        let onset =
+            self.levels.compare_within(ONSET_DEVIATIONS, self.level, ONSET_FLOOR * deviation);
+        let onset = onset.filter(|onset| onset.is_outside() && !self.is_disturbed());
+        // The level needs many samples to show its spread, and half a deviation is no shift.
+        let level = self.levels.compare(self.level, deviation / 2.0);
+        let level = level.filter(|_| self.history.samples >= LEARNING_SAMPLES);
+        self.levels.learn(self.level, level);
+        let level = level.map(|level| onset.filter(|_| !level.is_outside()).unwrap_or(level));
+        // The level trails: a value that is on its way back is no finding.
+        level.filter(|level| (value - self.level) * level.offset >= 0.0)
+    }
+
     fn has_rhythm(&self) -> bool {
         let known = self.hours.iter().filter(|hour| hour.samples > 0);
         known.map(|hour| hour.variance - RHYTHM * self.overall.variance).sum::<f64>() < 0.0
     }
 }
 
-/// The place of a value in a band.
+/// The origin of an expected value.
 #[derive(Clone, Copy)]
-struct Comparison {
-    expected: f64,
-    offset: f64,
-    tolerance: f64,
+enum Basis {
+    /// All values.
+    Overall,
+    /// The values of this hour of the day.
+    Hour,
+    /// The values of this hour of the week.
+    Week,
+    /// A moving average.
+    Level,
+    /// The values before a steady rise or fall.
+    Drift,
+    /// The values before one began to repeat.
+    Stuck,
 }
 
-impl Comparison {
-    /// 0 at the mean, 0.5 at the edge of the band, and 0.8 twice as far.
-    fn weight(self) -> f64 {
-        1.0 - 1.0 / (1.0 + (self.offset / self.tolerance).powi(2))
-    }
-}
-
-/// Moving mean, variance and extremes.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(from = "StoredBand", into = "StoredBand")]
-struct Band {
-    samples: u16,
-    mean: f64,
-    variance: f64,
-    low: f64,
-    high: f64,
-}
-
-/// Every analysis writes all bands of its source to the log, so their form is short.
-type StoredBand = (u16, [f32; 4]);
-
-impl From<Band> for StoredBand {
-    fn from(Band { samples, mean, variance, low, high }: Band) -> Self {
-        (samples, [mean, variance, low, high].map(|number| number as f32))
-    }
-}
-
-impl From<StoredBand> for Band {
-    fn from((samples, numbers): StoredBand) -> Self {
-        let [mean, variance, low, high] = numbers.map(f64::from);
-        Self { samples, mean, variance, low, high }
-    }
-}
-
-impl Band {
-    fn compare(&self, value: f64, tolerance_min: f64) -> Option<Comparison> {
-        if self.samples < SAMPLES_MIN {
-            return None;
+impl Basis {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Overall => "overall",
+            Self::Hour => "hour",
+            Self::Week => "week",
+            Self::Level => "level",
+            Self::Drift => "drift",
+            Self::Stuck => "stuck",
         }
-        // Few samples often underestimate the variance.
-        let spread = DEVIATIONS * (1.0 + 4.0 / f64::from(self.samples)) * self.variance.sqrt();
-        let tolerance =
-            spread.max(MARGIN * self.reach(value)).max(tolerance_min).max(self.resolution());
-        Some(Comparison { expected: self.mean, offset: value - self.mean, tolerance })
-    }
-
-    /// Learns a value, clipped to the band so that a finding moves the baseline little. Returns the clipped value.
-    fn learn(&mut self, value: f64, compared: Option<Comparison>) -> f64 {
-        if self.samples == 0 {
-            (self.mean, self.low, self.high) = (value, value, value);
-        }
-        let (mean, deviation) = (self.mean, self.variance.sqrt());
-        let (mut offset, mut extreme) = (value - mean, value);
-        // A constant series has no scale to clip to.
-        let has_scale = deviation > self.resolution() / 1000.0;
-        if let Some(Comparison { tolerance, .. }) = compared
-            && has_scale
-            && offset.abs() > tolerance
-        {
-            let has_bursts = self.reach(value) > BURST_DEVIATIONS * deviation;
-            let most = if has_bursts { GROWTH_MAX * tolerance } else { 0.0 };
-            extreme = mean + offset.clamp(-most, most);
-            offset = tolerance.copysign(offset);
-        }
-        self.samples = self.samples.saturating_add(1);
-        let share = 1.0 / f64::from(self.samples).min(MEMORY);
-        self.mean += share * offset;
-        self.variance = (1.0 - share) * (self.variance + share * offset * offset);
-        let faded = |edge: f64| edge + (mean - edge) / (10.0 * MEMORY);
-        (self.low, self.high) = (faded(self.low).min(extreme), faded(self.high).max(extreme));
-        mean + offset
-    }
-
-    /// Distance from the mean to the extreme on the side of the value.
-    fn reach(&self, value: f64) -> f64 {
-        if value > self.mean { self.high - self.mean } else { self.mean - self.low }
-    }
-
-    /// The smallest difference that counts.
-    fn resolution(&self) -> f64 {
-        (self.mean.abs() / 1000.0).max(1e-9)
     }
 }
