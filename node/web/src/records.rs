@@ -68,7 +68,7 @@ impl App {
             collection,
             index,
             after: None,
-            limit: crate::query::PAGE_LIMIT_MAX as u32,
+            limit: PAGE_LIMIT_MAX as u32,
             ascending: true,
         };
         Pages { app: self, tenant, query, has_more: true, consistency: Consistency::Linearizable }
@@ -142,7 +142,7 @@ impl App {
                 collection: Some(RecordKey::constant(C::NAME)),
                 index: index.clone(),
                 after: after.take(),
-                limit: crate::query::PAGE_LIMIT_MAX.min(MAX as usize - all.len()) as u32,
+                limit: PAGE_LIMIT_MAX.min(MAX as usize - all.len()) as u32,
                 ascending: true,
             };
             let page = self.fetch(reads::records(tenant, query)).await?.value;

@@ -26,7 +26,7 @@ pub struct DocumentEvent {
     pub collection: Option<String>,
     /// Hashes of the users with a grant, if the document is restricted. They decide who sees the event after the
     /// deletion of the document. Names would outlive the erasure of a user.
-    pub(crate) readers: Option<Vec<u64>>,
+    pub readers: Option<Vec<u64>>,
 }
 
 impl DocumentEvent {
