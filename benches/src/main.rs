@@ -25,6 +25,7 @@ mod idle;
 mod import;
 mod limits;
 mod load;
+mod logs;
 mod models;
 mod pace;
 mod poisoning;
@@ -42,6 +43,7 @@ mod skep;
 mod steal_time;
 mod table;
 mod texts;
+mod threats;
 mod uploads;
 mod wal;
 mod writes;
@@ -103,8 +105,12 @@ enum Command {
     Checkpoints(checkpoints::Plan),
     /// Millions of finished jobs or audit records on one node: memory, start, reads, admissions
     History(history::Plan),
-    /// Precision and recall of analyses on labelled series, beside a z-score and a random cut forest
+    /// The score of incidents on labelled series, beside a z-score and a random cut forest
     Anomalies(anomalies::Plan),
+    /// Attacks that are found in labelled parameters, beside libinjection; findings in real logs
+    Threats(threats::Plan),
+    /// Lines of logs for each CPU-second of three nodes
+    Logs(logs::Plan),
     /// The feed of events: delay, idle and stalled streams; memory of an export of a million rows
     Feed(feed::Plan),
     /// Cost of idle nodes, and the time until a node is ready
@@ -193,6 +199,8 @@ async fn run(command: Command) -> Result<()> {
         Command::Anomalies(plan) => {
             tokio::task::spawn_blocking(move || anomalies::run(&plan)).await?
         }
+        Command::Threats(plan) => tokio::task::spawn_blocking(move || threats::run(&plan)).await?,
+        Command::Logs(plan) => logs::run(&plan).await,
         Command::Feed(plan) => feed::run(&plan).await,
         Command::Idle(plan) => idle::run(&plan).await,
         Command::Growth(plan) => growth::run(&plan).await,

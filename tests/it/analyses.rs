@@ -14,6 +14,9 @@ use crate::stage::{
     account, call, eventually, on_shared_nodes, on_three_nodes, restart_owner, same, text,
 };
 
+mod commands;
+mod incidents;
+
 const WITHIN: Duration = Duration::from_secs(120);
 
 fn measurement(source: &str, cpu: usize) -> Value {

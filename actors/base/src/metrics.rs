@@ -109,6 +109,11 @@ impl AnalysisMetrics {
         }
     }
 
+    /// Counts the analysed lines of a batch.
+    pub fn completed_lines(&self, kind: &str, lines: u64) {
+        self.completed.with_label_values(&[kind]).inc_by(lines);
+    }
+
     /// Counts a stored analysis of a type.
     pub fn completed(&self, kind: &str, took: Duration) {
         self.completed.with_label_values(&[kind]).inc();

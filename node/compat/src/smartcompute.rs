@@ -54,8 +54,6 @@ pub(crate) fn operations() -> Operations {
 struct Request {
     id: String,
     work: Work,
-    /// The fields of `data` that are no measurements.
-    ignored: Vec<String>,
 }
 
 enum Work {
@@ -93,19 +91,16 @@ impl FromShape for Request {
         if name == OPTIMIZATION {
             let preferences = preferences(object, &data)?;
             let work = Work::Optimize(Optimize { source, preferences, priority, at });
-            return Some(Self { id: id?, work, ignored: Vec::new() });
+            return Some(Self { id: id?, work });
         }
         if let Some(at) = at {
             data.retain(|(name, _)| name != "at");
             data.push(("at".to_owned(), at.to_string().into()));
         }
         let kind = if name == THREAT { Kind::Threat } else { Kind::Anomaly };
-        let is_ignored = |(name, value): &mut (String, Value)| {
-            kind == Kind::Anomaly && !value.is_number() && name != "at"
-        };
-        let ignored = data.extract_if(.., is_ignored).map(|(name, _)| name).collect();
+
         let work = Work::Analyze(Analyze { kind, source, data, priority });
-        Some(Self { id: id?, work, ignored })
+        Some(Self { id: id?, work })
     }
 }
 
@@ -144,11 +139,17 @@ async fn analyze(
     body: Json<Request>,
 ) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
-    let Request { id, work, ignored } = body.value;
-    ignored.iter().for_each(|name| context.note_ignored(&format!("/data/{name}")));
+    let Request { id, work } = body.value;
     let key = key(&id).map_err(|error| Problem::invalid("/id", error.to_string()))?;
     let written = match work {
-        Work::Analyze(analyze) => analyze.run(&app, &caller, key, &write, StatusCode::OK).await?.0,
+        Work::Analyze(analyze) => {
+            let (written, analysis) =
+                analyze.run(&app, &caller, key, &write, StatusCode::OK).await?;
+            for ignored in analysis.assessment.ignored {
+                context.note_ignored(&format!("/data/{}", ignored.field));
+            }
+            written
+        }
         Work::Optimize(optimize) => optimize.run(&app, &caller, key, &write).await?,
     };
     let message = format!("Analysis request {id} queued for processing");

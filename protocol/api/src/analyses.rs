@@ -27,7 +27,7 @@ pub struct Analysis {
 }
 
 /// A verdict and its reasons.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Assessment {
     /// 0 to 1; from 0.5 on it is a finding.
     pub score: f64,

@@ -28,7 +28,7 @@ pub struct IncidentSummary {
     /// An address, `unknown` or `others` for a threat; the name of a number for an anomaly; the source for a silence.
     pub subject: String,
     pub status: IncidentStatus,
-    /// The highest score of its findings, 0.5 to 1.
+    /// The weight of its gravest reason, 0.5 to 1. An unusual number weighs at most 0.9.
     pub score: f64,
     /// The rules of a threat, or the bases of an anomaly, in the order in which they were found.
     pub reasons: Vec<String>,

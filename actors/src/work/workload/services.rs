@@ -72,6 +72,12 @@ impl Worker {
         }
     }
 
+    /// Whether a protocol version is active in the cluster.
+    #[must_use]
+    pub fn has_protocol(&self, version: u16) -> bool {
+        self.inner.router.map().is_some_and(|map| map.protocol_version >= version)
+    }
+
     /// Reads a record of the task's tenant from the owner.
     #[boxed]
     pub async fn record(

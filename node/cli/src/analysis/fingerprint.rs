@@ -41,11 +41,31 @@ fn has_time(line: &str) -> bool {
             [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']
         )
     };
+    let is_date = |bytes: &[u8]| {
+        matches!(
+            bytes,
+            [
+                b'2',
+                b'0',
+                _,
+                _,
+                b'-',
+                b'0'..=b'1',
+                _,
+                b'-',
+                b'0'..=b'3',
+                _,
+                b',' | b';' | b'"' | b'\t'
+            ]
+        )
+    };
     let lower = line.to_ascii_lowercase();
     // Elsewhere a long number may be a size that every file starts with.
     let labels = ["", "\"at\"", "\"ts\"", "time", "timestamp", "audit("];
     let mut labelled = labels.into_iter().filter_map(|label| lower.split_once(label));
-    line.as_bytes().windows(7).any(is_clock) || labelled.any(|(_, rest)| starts_with_epoch(rest))
+    line.as_bytes().windows(7).any(is_clock)
+        || line.as_bytes().windows(11).any(is_date)
+        || labelled.any(|(_, rest)| starts_with_epoch(rest))
 }
 
 fn starts_with_epoch(text: &str) -> bool {
@@ -72,7 +92,12 @@ mod tests {
 
     #[test]
     fn a_log_with_a_time_keeps_its_id_as_it_grows() {
-        for start in ["starting\nMar 3 09:00:00 up", r#"{"ts": 1700000000.5}"#, "1700000000,4"] {
+        for start in [
+            "starting\nMar 3 09:00:00 up",
+            r#"{"ts": 1700000000.5}"#,
+            "1700000000,4",
+            "2026-03-02,4",
+        ] {
             assert_eq!(id(start), id(&format!("{start}\nmore")), "{start}");
         }
     }

@@ -1,13 +1,11 @@
-//! `/v1/analyses` and `/v1/sources`: checks measurements and events for anomalies and threats. One log entry stores an
-//! analysis, updates the baselines of its source and reports a finding.
+//! `/v1/analyses`: checks one measurement or event for anomalies and threats. One log entry stores the analysis, updates
+//! its source and its incidents, and reports a finding.
 
-use std::hash::{BuildHasher as _, RandomState};
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use api::List;
 use api::analyses::Assessment;
-use api::records::{DeletedRecord, Resource, Versioned};
+use api::records::{Resource, Versioned};
 use axum::http::StatusCode;
 use base::clock;
 use base::metrics::metrics;
@@ -21,7 +19,7 @@ use protocol::records::timers::Timer;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::webhooks::ANALYSIS_FINDING;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
+use serde_json::Value;
 use tokio::time::Instant;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -30,32 +28,23 @@ use web::conditions::Conditions;
 use web::error::{HttpResult, InvalidField, MISTAKES_MAX, Problem, internal};
 use web::idempotency::IdempotentWrite;
 use web::json::fields::priorities;
-use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
+use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::optimistic::{Cost, contended, replacing};
+use web::optimistic::Cost;
 use web::query::{FromQuery, Keyed, Page, Parameters, Query, Read, key};
 
-use crate::sources::{BadField, FINDING, Kind, Observation, Source};
-use serde_json::Value;
-
+use crate::sources::{BadField, FINDING, Kind, Observation};
+use crate::tracker::{TenantRecords, Tracker};
 use crate::tuning::{Preferences, Tuning};
 
 const FIELDS_MAX: usize = 64;
 const KEPT_MS: u64 = 7 * 86_400_000;
-const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Locks that serialize the requests of this node for one source. Concurrent updates would conflict and be repeated.
-static TURNS: [Mutex<()>; 1024] = [const { Mutex::const_new(()) }; 1024];
-/// Maps a source to its lock. It is random, so that a tenant cannot choose names that share another tenant's lock.
-static TURN_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(create), Guards::closed_by(&[Feature::Analyses]))
         .with(handler!(list), Guards::READ)
         .with(handler!(get), Guards::READ)
-        .with(handler!(sources), Guards::READ)
-        .with(handler!(source), Guards::READ)
-        .with(handler!(delete_source), Guards::WRITE)
 }
 
 /// An analysis as it is stored.
@@ -150,17 +139,20 @@ impl Analyze {
         write: &IdempotentWrite,
         status: StatusCode,
     ) -> Result<(CommittedWrite, api::analyses::Analysis), Problem> {
-        let (Self { kind, source: name, data, priority }, began, now) =
-            (self, Instant::now(), clock::now());
+        let Self { kind, source: name, data, priority } = self;
+        let began = Instant::now();
+        let now = clock::now();
         let observation = Observation::read(kind, data, now).map_err(invalid)?;
-        let turn =
-            &TURNS[TURN_HASHER.hash_one((caller.tenant, name.as_str())) as usize % TURNS.len()];
-        let _turn =
-            tokio::time::timeout(TURN_TIMEOUT, turn.lock()).await.map_err(|_| contended())?;
+        let records = TenantRecords { app, tenant: caller.tenant };
+        let _turn = records.turn(&name).await?;
         let decide = || async {
-            let found = app.find(caller.tenant, name.clone()).await?;
-            let (mut source, version) = found.unwrap_or_else(|| (Source::new(name.clone()), 0));
-            let assessment = source.observe(&observation);
+            let mut tracker = Tracker::read(records, &name, now).await?;
+            let judgement = tracker
+                .judge(&observation)
+                .map_err(|error| Problem::invalid("/data", error.to_string()))?;
+            let filed = tracker.file(&observation, judgement).await?;
+            let is_told = filed.is_news
+                || tracker.source.settings.every_finding && filed.assessment.score >= FINDING;
             let analysis = api::analyses::Analysis {
                 id: key.to_string(),
                 status: "completed".to_owned(),
@@ -168,12 +160,12 @@ impl Analyze {
                 source: name.to_string(),
                 priority: priority.name().to_owned(),
                 at: observation.at.to_string(),
-                assessment: assessment
-                    .map_err(|error| Problem::invalid("/data", error.to_string()))?,
+                assessment: filed.assessment,
                 created_at: now.to_string(),
             };
-            let mut transaction = replacing(&source, version)?;
-            if analysis.assessment.score >= FINDING {
+            let mut transaction = Transaction::default();
+            tracker.write(&mut transaction)?;
+            if is_told {
                 transaction.writes.push(Write::Publish(
                     Event::new(ANALYSIS_FINDING, &analysis).map_err(internal)?,
                 ));
@@ -228,7 +220,7 @@ impl Optimize {
             source: self.source.to_string(),
             priority: self.priority.name().to_owned(),
             at: self.at.map_or(now, |at| at.min(now)).to_string(),
-            assessment: Assessment { score: 0.0, verdict, indicators: Vec::new(), confidence: 0.0 },
+            assessment: Assessment { verdict, ..Assessment::default() },
             created_at: now.to_string(),
         };
         let stored = StoredAnalysis {
@@ -320,47 +312,4 @@ async fn get(
     conditions: Conditions,
 ) -> HttpResult {
     app.get_record::<StoredAnalysis>(caller.tenant, key(path)?, read.consistency, &conditions).await
-}
-
-/// Sources of the tenant, by name
-#[utoipa::path(get, path = "/v1/sources", tag = "sources",
-    operation_id = "sources_list",
-    params(Query<Read<Page>>),
-    responses((status = 200, description = "A page", body = List<api::analyses::AnalysisSource>)))]
-async fn sources(
-    app: App,
-    caller: Caller<JOBS_READ>,
-    Query(page): Query<Read<Page>>,
-) -> HttpResult {
-    app.list_records::<Source>(caller.tenant, None, page).await
-}
-
-/// The baselines of a source
-#[utoipa::path(get, path = "/v1/sources/{name}", tag = "sources",
-    operation_id = "sources_get",
-    params(("name" = String, Path, description = "The source"), Query<Read<()>>, Conditions),
-    responses((status = 200, description = "The source", body = api::analyses::AnalysisSource)))]
-async fn source(
-    app: App,
-    caller: Caller<JOBS_READ>,
-    path: Keyed,
-    Query(read): Query<Read<()>>,
-    conditions: Conditions,
-) -> HttpResult {
-    app.get_record::<Source>(caller.tenant, key(path)?, read.consistency, &conditions).await
-}
-
-/// Delete the baselines of a source, so that it learns anew
-#[utoipa::path(delete, path = "/v1/sources/{name}", tag = "sources",
-    operation_id = "sources_delete",
-    params(("name" = String, Path, description = "The source"), Conditions),
-    responses((status = 200, description = "They are deleted", body = DeletedRecord)))]
-async fn delete_source(
-    app: App,
-    caller: Caller<JOBS_WRITE>,
-    path: Keyed,
-    conditions: Conditions,
-) -> HttpResult {
-    let write = caller.idempotent_write(BodyDigests::of_nothing());
-    app.delete_record(&caller, RecordId::of::<Source>(key(path)?), &conditions, &write).await
 }

@@ -1,17 +1,91 @@
 //! Finds anomalies in numbers and threats in events. A source is the system that they come from, such as a server.
-//! Invariant: a verdict depends only on the observation and on the record of its [`Source`], so tenants and sources
+//! Invariant: a verdict depends only on the observation and on the records of its source, so tenants and sources
 //! cannot influence each other.
 
 use std::collections::BTreeMap;
 
-use api::analyses::{AnalysisSource, Assessment, Indicator};
+use api::analyses::{AnalysisSource, Assessment, IgnoredField, Indicator, SourceSettings};
 use api::records::{Resource, Versioned};
 use protocol::Time;
 use protocol::records::{Collection, RecordKey};
 use serde::{Deserialize, Serialize};
 
+mod attacks;
+mod cadence;
+mod event;
 mod observation;
 mod series;
+mod suspects;
+#[cfg(test)]
+mod tests;
+mod threats;
+mod windows;
+
+pub(crate) use cadence::Cadence;
+pub(crate) use observation::excerpt;
+pub use observation::{BadField, Kind, LineReader, Observation};
+use series::Series;
+pub(crate) use suspects::{BREAK_IN, is_counted};
+use threats::Traffic;
+pub use threats::combined;
+pub(crate) use windows::Windows;
+
+/// From this score on, a verdict is a finding.
+pub const FINDING: f64 = 0.5;
+/// Most named numbers, such as `cpu`, of one source. More could exceed the size limit of a record.
+pub const SERIES_MAX: usize = 20;
+/// Most omissions that a result names.
+pub(crate) const IGNORED_MAX: usize = 20;
+/// A source is `learning` until it has this many samples, or they span [`LEARNING_MS`].
+const LEARNING_SAMPLES: u64 = 100;
+const LEARNING_MS: u64 = 3 * 86_400_000;
+
+/// The basis of the indicators that no number has caused.
+pub(crate) const RULE: &str = "rule";
+
+/// The source has no room for any number of a measurement.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a source has at most {SERIES_MAX} different numbers")]
+pub struct TooManySeries;
+
+/// Everything that is learned about one source of a tenant.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Source {
+    name: RecordKey,
+    history: History,
+    findings: u64,
+    series: BTreeMap<String, Series>,
+    traffic: Traffic,
+    #[serde(default)]
+    pub(crate) settings: SourceSettings,
+}
+
+/// An assessment, and the state of the numbers that it has compared.
+#[derive(Debug)]
+pub(crate) struct Judgement {
+    pub(crate) assessment: Assessment,
+    pub(crate) readings: Vec<Reading>,
+}
+
+/// One number of an observation.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    pub(crate) name: String,
+    pub(crate) value: f64,
+    /// Whether its series has not calmed down since its last finding.
+    pub(crate) is_disturbed: bool,
+}
+
+impl Collection for Source {
+    const NAME: &'static str = "sources";
+    const IS_PERSONAL: bool = true;
+    const RECORDS_MAX: u64 = 10_000;
+
+    fn key(&self) -> RecordKey {
+        self.name.clone()
+    }
+}
+
 impl Resource for Source {
     type Shown = AnalysisSource;
 
@@ -25,82 +99,60 @@ impl Resource for Source {
             first_at: first.to_string(),
             last_at: last.to_string(),
             baselines: self.series.iter().map(|(name, series)| series.shown(name)).collect(),
+            settings: self.settings,
             versioned,
         }
     }
 }
 
-#[cfg(test)]
-mod tests;
-mod threats;
-
-pub use observation::{BadField, Kind, Observation};
-use series::Series;
-use threats::Traffic;
-pub use threats::combined;
-
-/// From this score on, a verdict is a finding.
-pub const FINDING: f64 = 0.5;
-/// Most named numbers, such as `cpu`, of one source. More could exceed the size limit of a record.
-pub const SERIES_MAX: usize = 20;
-/// A source is `learning` until it has this many samples, or they span [`LEARNING_MS`].
-const LEARNING_SAMPLES: u64 = 100;
-const LEARNING_MS: u64 = 3 * 86_400_000;
-
-/// The observation would give its source too many numbers.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a source has at most {SERIES_MAX} different numbers")]
-pub struct TooManySeries;
-
-/// Everything that is learned about one source of a tenant.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Source {
-    name: RecordKey,
-    history: History,
-    findings: u64,
-    series: BTreeMap<String, Series>,
-    traffic: Traffic,
-}
-
-impl Collection for Source {
-    const NAME: &'static str = "sources";
-    const IS_PERSONAL: bool = true;
-    const RECORDS_MAX: u64 = 10_000;
-
-    fn key(&self) -> RecordKey {
-        self.name.clone()
-    }
-}
-
 impl Source {
     /// A source that has learned nothing.
-    #[must_use]
-    pub fn new(name: RecordKey) -> Self {
+    pub(crate) fn new(name: RecordKey) -> Self {
         Self { name, ..Self::default() }
     }
 
     /// Judges an observation, then learns from it. A refused one changes nothing.
-    pub fn observe(&mut self, observation: &Observation) -> Result<Assessment, TooManySeries> {
-        let Observation { kind, at, numbers, event } = observation;
-        let new = numbers.iter().filter(|(name, _)| !self.series.contains_key(name));
-        if self.series.len() + new.count() > SERIES_MAX {
-            return Err(TooManySeries);
-        }
+    pub(crate) fn observe(
+        &mut self,
+        observation: &Observation,
+        windows: &mut Windows,
+    ) -> Result<Judgement, TooManySeries> {
+        let Observation { kind, at, numbers, event, .. } = observation;
+        let mut ignored = observation.ignored.clone();
         let mut indicators = Vec::new();
+        let mut readings = Vec::new();
         for (name, value) in numbers {
-            indicators
-                .extend(self.series.entry(name.clone()).or_default().observe(name, *value, *at));
+            if self.series.len() == SERIES_MAX && !self.series.contains_key(name) {
+                ignored
+                    .push(IgnoredField { field: name.clone(), reason: TooManySeries.to_string() });
+                continue;
+            }
+            let series = self.series.entry(name.clone()).or_default();
+            indicators.extend(series.observe(name, *value, *at));
+            readings.push(Reading {
+                name: name.clone(),
+                value: *value,
+                is_disturbed: series.is_disturbed(),
+            });
         }
-        if *kind == Kind::Threat {
-            // Usual numbers are no evidence, however many there are.
-            indicators.retain(|indicator| indicator.weight >= FINDING);
-            indicators.extend(self.traffic.observe(event, *at));
+        match kind {
+            Kind::Anomaly if readings.is_empty() => return Err(TooManySeries),
+            Kind::Anomaly => {}
+            Kind::Threat => {
+                // Usual numbers are no evidence, however many there are. Events often repeat or count up a number.
+                indicators.retain(|indicator| {
+                    indicator.weight >= FINDING && !is_pattern(&indicator.basis)
+                });
+                indicators.extend(self.traffic.observe(event, *at, &mut windows.suspects));
+            }
         }
         indicators.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        let assessment = self.assess(*kind, *at, indicators);
+        ignored.truncate(IGNORED_MAX);
+        let address = event.address.map(|address| address.to_string());
+        let assessment = Assessment { address, ignored, ..self.assess(*kind, *at, indicators) };
         self.findings += u64::from(assessment.score >= FINDING);
         self.history.add(*at);
-        Ok(assessment)
+        Ok(Judgement { assessment, readings })
     }
 
     fn assess(&self, kind: Kind, at: Time, indicators: Vec<Indicator>) -> Assessment {
@@ -117,7 +169,13 @@ impl Source {
         let learned = samples as f64 / (samples + LEARNING_SAMPLES) as f64;
         // Rules need no history.
         let confidence = rounded(if kind == Kind::Threat { learned.max(score) } else { learned });
-        Assessment { score, verdict: verdict.to_owned(), indicators, confidence }
+        Assessment {
+            score,
+            verdict: verdict.to_owned(),
+            indicators,
+            confidence,
+            ..Assessment::default()
+        }
     }
 }
 
@@ -141,6 +199,21 @@ impl History {
 
     fn is_enough(&self, now: Time) -> bool {
         self.samples >= LEARNING_SAMPLES || self.spans_days(now)
+    }
+}
+
+/// Whether a basis judges the course of a number and not its size.
+pub(crate) fn is_pattern(basis: &str) -> bool {
+    matches!(basis, "drift" | "stuck")
+}
+
+fn rule(name: &str, value: u64, expected: u64, weight: f64) -> Indicator {
+    Indicator {
+        name: name.to_owned(),
+        value: value as f64,
+        expected: expected as f64,
+        weight,
+        basis: RULE.to_owned(),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Runs jobs of the type `analyze`, which look for anomalies and threats. Each document is one measurement or event of
-//! a source, such as a server. It is compared with the stored baselines of that [`Source`], and then updates them.
+//! a source, such as a server. It is compared with the stored baselines of that source, and then updates them.
 //!
 //! Invariant: a task updates its sources once, even if it runs twice. The transaction that stores the sources also
-//! stores a [`Receipt`], and an attempt that finds the receipt returns the results of the first.
+//! stores a [`Receipt`], and an attempt that finds the receipt continues after its results.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -13,19 +13,22 @@ use actors::task_lines::Document;
 use actors::work::workload::{InvalidInput, Output, Workload};
 use actors::work::{TaskError, Worker, failed};
 use api::analyses::Assessment;
+use axum::body::Bytes;
 use base::clock;
 use futures::future::BoxFuture;
 use protocol::jobs::{Assignment, Blob, TaskResult};
 use protocol::models::Task as ModelTask;
 use protocol::records::timers::Timer;
-use protocol::records::{Collection, RecordId, RecordKey, Transaction};
+use protocol::records::{Collection, Record, RecordId, RecordKey, Transaction};
+use protocol::versions::ProtocolRange;
 use protocol::{Digest, Refusal, Time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::sources::{Kind, Observation, Source};
+use crate::sources::{Kind, Observation};
+use crate::tracker::{Records, TRANSACTION_BYTES_MAX, Tracker, bytes_of};
 
-/// Most sources of one task, because all of them must fit into one log entry.
+/// Most sources of one task.
 const SOURCES_MAX: usize = 8;
 /// Most tries to commit a task while other writers change its sources.
 const CONFLICTS_MAX: usize = 16;
@@ -62,9 +65,14 @@ impl Workload for Analyze {
             let run = Run { worker, task };
             // After the time limit the task runs out of order.
             let _ = tokio::time::timeout(ORDER_TIMEOUT, run.wait_for_preceding()).await;
-            for _ in 0..CONFLICTS_MAX {
-                if let Some(output) = run.attempt(&documents).await? {
-                    return Ok(output);
+            let mut most = documents.len();
+            let mut conflicts = 0;
+            while conflicts < CONFLICTS_MAX {
+                match run.step(&documents, most).await? {
+                    Step::Complete(output) => return Ok(output),
+                    Step::Partial => {}
+                    Step::TooLarge => most /= 2,
+                    Step::Conflict => conflicts += 1,
                 }
             }
             Err(failed(Refusal::Changed))
@@ -78,6 +86,9 @@ pub(crate) struct Receipt {
     key: RecordKey,
     result: TaskResult,
     expires_at: Time,
+    /// The results are only those of the first documents, because the incidents of all do not fit one log entry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_partial: bool,
 }
 
 impl Collection for Receipt {
@@ -99,34 +110,66 @@ impl Collection for Receipt {
     }
 }
 
-/// Sources by name, each with the version that was read.
-type Sources = BTreeMap<RecordKey, (Source, u64)>;
+/// The outcome of an attempt to apply the next documents of a task.
+enum Step {
+    Complete(Output),
+    Partial,
+    TooLarge,
+    /// Another writer has changed a record in the meantime.
+    Conflict,
+}
 
 /// A task that runs on this worker.
+#[derive(Clone, Copy)]
 struct Run<'a> {
     worker: &'a Worker,
     task: Assignment,
+}
+
+impl Records for Run<'_> {
+    type Error = TaskError;
+
+    fn record(&self, id: RecordId) -> BoxFuture<'_, Result<Option<Record>, TaskError>> {
+        Box::pin(self.worker.record(self.task, id))
+    }
+
+    fn has_incidents(&self) -> bool {
+        self.worker.has_protocol(ProtocolRange::INCIDENTS)
+    }
+
+    fn unreadable(error: serde_json::Error) -> TaskError {
+        failed(error)
+    }
 }
 
 impl Run<'_> {
     /// Waits until the previous task of the job has committed: baselines depend on the order of the measurements.
     async fn wait_for_preceding(&self) {
         let Some(preceding) = self.task.task.checked_sub(1) else { return };
-        while !matches!(self.read::<Receipt>(self.receipt_key(preceding)).await, Ok(Some(_))) {
+        while !matches!(
+            self.receipt(preceding).await,
+            Ok(Some((Receipt { is_partial: false, .. }, _)))
+        ) {
             tokio::time::sleep(ORDER_PAUSE).await;
         }
     }
 
-    /// Analyses the documents and commits the sources. `None` if another writer changed a record in the meantime.
-    async fn attempt(&self, documents: &[Document]) -> Result<Option<Output>, TaskError> {
-        let key = self.receipt_key(self.task.task);
-        if let Some((Receipt { result, .. }, _)) = self.read(key.clone()).await? {
-            let lines = self.worker.blob(self.task, result.output).await?;
-            return Ok(Some(Output { lines, counts: result, next: None }));
+    /// Analyses up to `most` documents after those of the receipt, and commits them.
+    async fn step(&self, documents: &[Document], most: usize) -> Result<Step, TaskError> {
+        let found = self.receipt(self.task.task).await?;
+        let (mut counts, earlier, version) = match found {
+            Some((Receipt { result, .. }, version)) => {
+                (result, self.worker.blob(self.task, result.output).await?, version)
+            }
+            None => (TaskResult::none(self.task.input), Bytes::new(), 0),
+        };
+        let rest = documents.get((counts.done + counts.failed) as usize..).unwrap_or_default();
+        if rest.is_empty() && version > 0 {
+            return Ok(Step::Complete(Output { lines: earlier, counts, next: None }));
         }
-        let (mut sources, mut lines) = (Sources::new(), Vec::new());
-        let mut counts = TaskResult::none(self.task.input);
-        for document in documents {
+        let mut sources = BTreeMap::new();
+        let mut lines = Vec::new();
+        for document in rest.iter().take(most) {
             let outcome = match parse(document) {
                 Ok((name, observation)) => self.observe(&mut sources, name, &observation).await?,
                 Err(error) => Err(error),
@@ -135,46 +178,57 @@ impl Run<'_> {
             counts.failed += u32::from(outcome.is_err());
             lines.push(line(document, self.task.attempt, outcome));
         }
-        let lines = task_lines::lines(lines);
+        let mut transaction = Transaction::default();
+        sources.into_values().try_for_each(|tracker| tracker.write(&mut transaction))?;
+        // Workers of earlier releases would take a partial receipt for a whole one.
+        if most > 1 && self.has_incidents() && bytes_of(&transaction) > TRANSACTION_BYTES_MAX {
+            return Ok(Step::TooLarge);
+        }
+        let lines = Bytes::from([earlier, task_lines::lines(lines)].concat());
         counts.output = self.worker.store(self.task, lines.clone()).await?;
-        let receipt = Receipt { key, result: counts, expires_at: clock::now().plus_ms(RECEIPT_MS) };
-        Ok(self.commit(&receipt, sources).await?.then_some(Output { lines, counts, next: None }))
+        let is_partial = rest.len() > most;
+        let receipt = Receipt {
+            key: self.receipt_key(self.task.task),
+            result: counts,
+            expires_at: clock::now().plus_ms(RECEIPT_MS),
+            is_partial,
+        };
+        transaction.replace(&receipt, version).map_err(failed)?;
+        if !self.worker.commit(self.task, transaction).await? {
+            return Ok(Step::Conflict);
+        }
+        Ok(if is_partial {
+            Step::Partial
+        } else {
+            Step::Complete(Output { lines, counts, next: None })
+        })
     }
 
     /// Applies an observation to its source, which is read at its first use. An inner error fails only this document;
     /// an outer error fails the attempt.
     async fn observe(
         &self,
-        sources: &mut Sources,
+        sources: &mut BTreeMap<RecordKey, Tracker<Self>>,
         name: RecordKey,
         observation: &Observation,
     ) -> Result<Result<Assessment, String>, TaskError> {
         let is_full = sources.len() == SOURCES_MAX;
-        let (source, _) = match sources.entry(name.clone()) {
+        let tracker = match sources.entry(name.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(_) if is_full => {
                 return Ok(Err(format!("a job has at most {SOURCES_MAX} sources")));
             }
-            Entry::Vacant(new) => {
-                new.insert(self.read(name.clone()).await?.unwrap_or_else(|| (Source::new(name), 0)))
-            }
+            Entry::Vacant(new) => new.insert(Tracker::read(*self, &name, clock::now()).await?),
         };
-        Ok(source.observe(observation).map_err(|error| error.to_string()))
+        Ok(match tracker.judge(observation) {
+            Ok(judgement) => Ok(tracker.file(observation, judgement).await?.assessment),
+            Err(error) => Err(error.to_string()),
+        })
     }
 
-    /// Stores the receipt and the sources together. Returns `false` if one of them has changed since it was read.
-    async fn commit(&self, receipt: &Receipt, sources: Sources) -> Result<bool, TaskError> {
-        let mut transaction = Transaction::default();
-        transaction.replace(receipt, 0).map_err(failed)?;
-        for (source, version) in sources.values() {
-            transaction.replace(source, *version).map_err(failed)?;
-        }
-        self.worker.commit(self.task, transaction).await
-    }
-
-    /// A record and its version, from the shard's owner.
-    async fn read<C: Collection>(&self, key: RecordKey) -> Result<Option<(C, u64)>, TaskError> {
-        let record = self.worker.record(self.task, RecordId::of::<C>(key)).await?;
+    /// The receipt of a task of this job, and its version.
+    async fn receipt(&self, task: u32) -> Result<Option<(Receipt, u64)>, TaskError> {
+        let record = self.record(RecordId::of::<Receipt>(self.receipt_key(task))).await?;
         record.map(|record| Ok((record.value().map_err(failed)?, record.version))).transpose()
     }
 

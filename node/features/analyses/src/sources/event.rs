@@ -2,8 +2,6 @@
 
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 /// One line of a log, or one JSON event.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Event {
@@ -32,10 +30,11 @@ pub(crate) enum Login {
 }
 
 /// The step of a login that reports a failure. sshd logs one attempt at several of them, so each is counted apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// A wrong password, and any failure of another program.
     Password,
+    /// PAM, or the error log of a web server.
     Pam,
     /// An unknown user, or a known one who has left without a valid key.
     Connection,

@@ -3,15 +3,22 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn source() -> Source {
-    Source::new(RecordKey::constant("test"))
+mod windows;
+
+fn source() -> (Source, Windows) {
+    (Source::new(RecordKey::constant("test")), Windows::new(RecordKey::constant("test")))
 }
 
 /// Observes, and takes the source through its stored form as a request does.
-fn observe(source: &mut Source, kind: Kind, minute: u64, data: &Value) -> Assessment {
+fn observe(
+    (source, windows): &mut (Source, Windows),
+    kind: Kind,
+    minute: u64,
+    data: &Value,
+) -> Assessment {
     let data = data.as_object().unwrap().clone();
     let observation = Observation::read(kind, data, Time::of_day(20_000).plus_ms(minute * 60_000));
-    let assessment = source.observe(&observation.unwrap()).unwrap();
+    let assessment = source.observe(&observation.unwrap(), windows).unwrap().assessment;
     let stored = serde_json::to_vec(source).unwrap();
     assert!(stored.len() < RECORD_BYTES_MAX);
     *source = serde_json::from_slice(&stored).unwrap();
@@ -109,5 +116,46 @@ fn a_full_source_fits_a_record_and_refuses_another_number() {
         observe(&mut source, Kind::Threat, step / 12 * 60, &data);
     }
     let another = Observation::read(Kind::Anomaly, [("x".to_owned(), json!(1))], Time(0));
-    assert_eq!(source.observe(&another.unwrap()), Err(TooManySeries));
+    assert_eq!(source.0.observe(&another.unwrap(), &mut source.1).err(), Some(TooManySeries));
+    let partly =
+        observe(&mut source, Kind::Threat, 0, &json!({"x": 1, "payload": "; cat /proc/version"}));
+    assert_eq!((&*partly.verdict, &*partly.ignored[0].field), ("threat", "x"));
+}
+
+#[test]
+fn codes_and_ports_are_no_measurements() {
+    let mut source = source();
+    for minute in 0..110 {
+        observe(&mut source, Kind::Threat, minute, &json!({"status_code": 200, "dest_port": 443}));
+    }
+    for data in [
+        json!({"status_code": 404}),
+        json!({"dest_port": 80}),
+        json!({"message": "Exploit protection is enabled"}),
+    ] {
+        assert_eq!(observe(&mut source, Kind::Threat, 110, &data).verdict, "normal", "{data}");
+    }
+}
+
+#[test]
+fn an_application_reports_its_logins_in_its_own_words() {
+    for (mut last, verdict) in [
+        (json!({"event": "login", "result": "success"}), "threat"),
+        (json!({"event": "login_success"}), "threat"),
+        (json!({"message": "Accepted password for root"}), "threat"),
+        (json!({"message": "Last successful login: today"}), "learning"),
+        (json!({"result": "success"}), "learning"),
+    ] {
+        let mut source = source();
+        for _ in 0..10 {
+            observe(
+                &mut source,
+                Kind::Threat,
+                0,
+                &json!({"ip": "192.0.2.1", "action": "login", "outcome": "failed"}),
+            );
+        }
+        last["ip"] = json!("192.0.2.1");
+        assert_eq!(observe(&mut source, Kind::Threat, 1, &last).verdict, verdict, "{last}");
+    }
 }

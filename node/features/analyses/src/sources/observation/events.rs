@@ -66,7 +66,7 @@ struct Found<'a> {
     failed_logins: Option<u64>,
     outcome: Option<Login>,
     is_authentication: bool,
-    has_failure_phrase: bool,
+    phrase: Option<Login>,
     method: Option<&'a str>,
     status: Option<u16>,
     target: Option<&'a str>,
@@ -142,8 +142,10 @@ impl<'a> Found<'a> {
             }
             _ if !is_given(text) => {}
             Role::Outcome if text == "success" => self.outcome = Some(Login::Succeeded),
-            Role::Outcome if text == "failure" => self.outcome = Some(failed(1)),
-            Role::Category if text == "authentication" => self.is_authentication = true,
+            Role::Outcome if matches!(text, "failure" | "failed") => self.outcome = Some(failed(1)),
+            Role::Category if matches!(text, "authentication" | "login") => {
+                self.is_authentication = true
+            }
             Role::Forwarded => self.forwarded_for = judged(draft, Place::Header, text),
             Role::User => field.fill(&mut self.user, judged(draft, Place::Value, text)),
             Role::Method => self.method = Some(judged(draft, Place::Value, text)),
@@ -174,7 +176,9 @@ impl<'a> Found<'a> {
 
     fn add_text(&mut self, draft: &mut Draft<'_>, field: &Field<'_>, text: &str) {
         let place = names::place(&field.key);
-        self.has_failure_phrase |= place != Place::Header && logins::reports_failure(text);
+        if place != Place::Header {
+            self.phrase = self.phrase.or_else(|| logins::in_phrase(text));
+        }
         draft.add_text(place, text);
     }
 
@@ -200,7 +204,7 @@ impl<'a> Found<'a> {
         // Shippers mark each of sshd's lines about one attempt as a failure; only the line tells the stage.
         if event.login.is_none() && draft.format != Format::Sshd {
             let outcome = self.outcome.filter(|_| self.is_authentication);
-            event.login = outcome.or_else(|| self.has_failure_phrase.then(|| failed(1)));
+            event.login = outcome.or(self.phrase);
         }
         match self.failed_logins {
             Some(0) => event.login = event.login.filter(|login| *login == Login::Succeeded),

@@ -15,6 +15,8 @@ const FAILURES: [&str; 6] = [
     "failed login",
     "login_failed",
 ];
+const SUCCESSES: [&str; 5] =
+    ["accepted password", "login succeeded", "login success", "login_success", "successful login"];
 const ADDRESS_LABELS: [&str; 5] = ["from", "ip", "client", "src_ip", "rhost"];
 
 /// A login that a message reports.
@@ -45,11 +47,19 @@ pub(super) fn find<'a>(message: &'a str, program: &str) -> Option<Attempt<'a>> {
     let is_echo = message.starts_with("pam_")
         || matches!(program, "dovecot" | "sudo")
         || program.starts_with("postfix");
-    (!is_echo && reports_failure(message)).then(|| Attempt {
-        login: Login::Failed { times: 1, stage: Stage::Password },
-        address: client(message),
-        user: "",
-    })
+    let login = in_phrase(message).filter(|_| !is_echo)?;
+    Some(Attempt { login, address: client(message), user: "" })
+}
+
+/// A success must begin the text, because "unsuccessful login" and "last successful login" are none.
+pub(super) fn in_phrase(text: &str) -> Option<Login> {
+    if reports_failure(text) {
+        return Some(Login::Failed { times: 1, stage: Stage::Password });
+    }
+    let begins = |phrase: &&str| {
+        text.get(..phrase.len()).is_some_and(|start| start.eq_ignore_ascii_case(phrase))
+    };
+    SUCCESSES.iter().any(begins).then_some(Login::Succeeded)
 }
 
 pub(super) fn reports_failure(text: &str) -> bool {

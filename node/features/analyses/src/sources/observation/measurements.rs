@@ -42,7 +42,7 @@ fn add(draft: &mut Draft<'_>, name: &str, value: &Value) -> Result<(), &'static 
             return Err(BAD_TIME);
         }
     }
-    if name == "status_code" || name.ends_with("_port") {
+    if name == "status_code" || name.ends_with("_port") && !name.ends_with("_per_port") {
         return Err("is a code or a port, not a measurement");
     }
     draft.numbers.push((name.to_owned(), measurement(value)?));

@@ -145,8 +145,8 @@ pub(super) fn role(key: &str) -> Role {
         | "client_geo_country_iso_code" => Role::Country,
         "user" | "username" | "user_name" | "remote_user" | "client_username" => Role::User,
         "failed_logins" => Role::FailedLogins,
-        "event_outcome" => Role::Outcome,
-        "event_category" => Role::Category,
+        "event_outcome" | "outcome" | "result" => Role::Outcome,
+        "event_category" | "event" | "event_type" | "event_action" | "action" => Role::Category,
         "auth_success" => Role::AuthSuccess,
         "method"
         | "request_method"

@@ -42,7 +42,10 @@ impl Clock {
     pub(super) fn of_value(&self, value: &Value) -> Option<Stamp> {
         let Some(number) = number(value) else {
             let text = value.as_str()?;
-            return self.of_text(text).or_else(|| time(text.parse().ok()?).map(Stamp::Exact));
+            let exact = || time(text.parse().ok()?).map(Stamp::Exact);
+            // Tables often have only the day or the minute.
+            let coarse = || self.local(text.parse().ok()?).map(Stamp::Local);
+            return self.of_text(text).or_else(exact).or_else(coarse);
         };
         let candidates = [number * 1e3, number, number / 1e3, number / 1e6];
         let ms = candidates.into_iter().find(|ms| EPOCH_MS.contains(ms))?;
