@@ -19,6 +19,8 @@ from .types import (
     Analysis,
     AnalysisSource,
     AnalyzeAnswer,
+    AnalyzeBatch,
+    AnalyzedBatch,
     AnalyzeTexts,
     AnonymizeAnswer,
     AnonymizeTexts,
@@ -118,6 +120,8 @@ from .types import (
     Health,
     IdentityProvider,
     ImportedPart,
+    Incident,
+    IncidentsListQuery,
     IndexStatus,
     Initialised,
     Invitation,
@@ -191,6 +195,7 @@ from .types import (
     PutRegion,
     PutRole,
     PutSignInRules,
+    PutSourceSettings,
     PutTenantConfig,
     PutUser,
     QuarantinedDocument,
@@ -268,6 +273,7 @@ from .types import (
     TransferShard,
     Trust,
     UpdateDocument,
+    UpdateIncident,
     UpdateTenant,
     Upload,
     UploadedFile,
@@ -308,6 +314,21 @@ class AnalysesApi(Resource):
         """Analyse a measurement or an event; its source learns from it."""
         call = Call("POST", "/v1/analyses", body=given(body), key=idempotency_key or new_key())
         return self._client.json(Analysis, call)
+
+    def batch(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[AnalyzeBatch],
+    ) -> AnalyzedBatch:
+        """Analyse lines of a log, or measurements, in order."""
+        call = Call(
+            "POST",
+            "/v1/analyses/batch",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(AnalyzedBatch, call)
 
     def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Analysis:
         """One analysis."""
@@ -1471,6 +1492,54 @@ class IdentityProviderApi(Resource):
         return self._client.json(IdentityProvider, call)
 
 
+class IncidentsApi(Resource):
+    def list(self, **query: Unpack[IncidentsListQuery]) -> Pages[Incident]:
+        """Incidents in the order in which they were opened; closed ones stay for 90 days."""
+        call = Call("GET", "/v1/incidents", query=query)
+        return Pages(self._client, Incident, call)
+
+    def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete an incident with its evidence; one that is not closed is closed first."""
+        call = Call(
+            "DELETE",
+            f"/v1/incidents/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(DeletedRecord, call)
+
+    def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Incident:
+        """One incident with its evidence."""
+        call = Call("GET", f"/v1/incidents/{segment(id)}", query=query)
+        return self._client.json(Incident, call)
+
+    def update(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[UpdateIncident],
+    ) -> Incident:
+        """Acknowledge an incident, mark it as expected, or close it."""
+        call = Call(
+            "PATCH",
+            f"/v1/incidents/{segment(id)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return self._client.json(Incident, call)
+
+
 class IndexesApi(Resource):
     def list(self) -> Pages[IndexStatus]:
         """The indexes of the tenant, and how far they are."""
@@ -2400,6 +2469,23 @@ class SourcesApi(Resource):
         call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
         return self._client.json(AnalysisSource, call)
 
+    def put_settings(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutSourceSettings],
+    ) -> AnalysisSource:
+        """Replace the settings of a source, which is created if it is new."""
+        call = Call(
+            "PUT",
+            f"/v1/sources/{segment(name)}/settings",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(AnalysisSource, call)
+
 
 class TenantsApi(Resource):
     def export(self, **query: Unpack[TenantsExportQuery]) -> bytes:
@@ -3174,6 +3260,10 @@ class Skep(Client):
     @property
     def identity_provider(self) -> IdentityProviderApi:
         return IdentityProviderApi(self)
+
+    @property
+    def incidents(self) -> IncidentsApi:
+        return IncidentsApi(self)
 
     @property
     def indexes(self) -> IndexesApi:

@@ -19,6 +19,8 @@ from .types import (
     Analysis,
     AnalysisSource,
     AnalyzeAnswer,
+    AnalyzeBatch,
+    AnalyzedBatch,
     AnalyzeTexts,
     AnonymizeAnswer,
     AnonymizeTexts,
@@ -118,6 +120,8 @@ from .types import (
     Health,
     IdentityProvider,
     ImportedPart,
+    Incident,
+    IncidentsListQuery,
     IndexStatus,
     Initialised,
     Invitation,
@@ -191,6 +195,7 @@ from .types import (
     PutRegion,
     PutRole,
     PutSignInRules,
+    PutSourceSettings,
     PutTenantConfig,
     PutUser,
     QuarantinedDocument,
@@ -268,6 +273,7 @@ from .types import (
     TransferShard,
     Trust,
     UpdateDocument,
+    UpdateIncident,
     UpdateTenant,
     Upload,
     UploadedFile,
@@ -308,6 +314,21 @@ class AsyncAnalysesApi(AsyncResource):
         """Analyse a measurement or an event; its source learns from it."""
         call = Call("POST", "/v1/analyses", body=given(body), key=idempotency_key or new_key())
         return await self._client.json(Analysis, call)
+
+    async def batch(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[AnalyzeBatch],
+    ) -> AnalyzedBatch:
+        """Analyse lines of a log, or measurements, in order."""
+        call = Call(
+            "POST",
+            "/v1/analyses/batch",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(AnalyzedBatch, call)
 
     async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Analysis:
         """One analysis."""
@@ -1471,6 +1492,54 @@ class AsyncIdentityProviderApi(AsyncResource):
         return await self._client.json(IdentityProvider, call)
 
 
+class AsyncIncidentsApi(AsyncResource):
+    def list(self, **query: Unpack[IncidentsListQuery]) -> AsyncPages[Incident]:
+        """Incidents in the order in which they were opened; closed ones stay for 90 days."""
+        call = Call("GET", "/v1/incidents", query=query)
+        return AsyncPages(self._client, Incident, call)
+
+    async def delete(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+    ) -> DeletedRecord:
+        """Delete an incident with its evidence; one that is not closed is closed first."""
+        call = Call(
+            "DELETE",
+            f"/v1/incidents/{segment(id)}",
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(DeletedRecord, call)
+
+    async def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Incident:
+        """One incident with its evidence."""
+        call = Call("GET", f"/v1/incidents/{segment(id)}", query=query)
+        return await self._client.json(Incident, call)
+
+    async def update(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[UpdateIncident],
+    ) -> Incident:
+        """Acknowledge an incident, mark it as expected, or close it."""
+        call = Call(
+            "PATCH",
+            f"/v1/incidents/{segment(id)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
+        return await self._client.json(Incident, call)
+
+
 class AsyncIndexesApi(AsyncResource):
     def list(self) -> AsyncPages[IndexStatus]:
         """The indexes of the tenant, and how far they are."""
@@ -2400,6 +2469,23 @@ class AsyncSourcesApi(AsyncResource):
         call = Call("GET", f"/v1/sources/{segment(name)}", query=query)
         return await self._client.json(AnalysisSource, call)
 
+    async def put_settings(
+        self,
+        name: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutSourceSettings],
+    ) -> AnalysisSource:
+        """Replace the settings of a source, which is created if it is new."""
+        call = Call(
+            "PUT",
+            f"/v1/sources/{segment(name)}/settings",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(AnalysisSource, call)
+
 
 class AsyncTenantsApi(AsyncResource):
     async def export(self, **query: Unpack[TenantsExportQuery]) -> bytes:
@@ -3174,6 +3260,10 @@ class AsyncSkep(AsyncClient):
     @property
     def identity_provider(self) -> AsyncIdentityProviderApi:
         return AsyncIdentityProviderApi(self)
+
+    @property
+    def incidents(self) -> AsyncIncidentsApi:
+        return AsyncIncidentsApi(self)
 
     @property
     def indexes(self) -> AsyncIndexesApi:

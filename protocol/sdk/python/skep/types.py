@@ -35,6 +35,10 @@ EntityType = Literal[
 ]
 FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
 Feature = Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]
+#: The state of an incident.
+IncidentStatus = Literal["open", "acknowledged", "expected", "closed"]
+#: The type of an incident.
+IncidentType = Literal["threat", "anomaly", "silence"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
 #: A rotation is completed when every node and the backup location have the new keys.
 KeyRotationStatus = Literal["running", "completed"]
@@ -158,9 +162,40 @@ class AnalyzeAnswer:
     results: list[AnalyzeResult]
 
 
+class AnalyzeBatch(TypedDict):
+    lines: Sequence[Any]
+    """Lines of a log, or objects like the `data` of an analysis"""
+    log: NotRequired[LogPosition | None]
+    """Lets the source skip the lines that it has"""
+    source: str
+    """Names the baselines"""
+    time_zone: NotRequired[str | None]
+    """Of times without an offset; UTC if absent"""
+    type: Literal["threat", "anomaly"]
+
+
 class AnalyzeTexts(TypedDict):
     options: NotRequired[ScanOptions | None]
     texts: Sequence[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AnalyzedBatch:
+    """The result of a batch of lines."""
+
+    analyzed: int
+    """Lines that were judged and billed."""
+    findings: int
+    formats: dict[str, int]
+    """The analysed lines by their format. Those of the format `text` were not recognised."""
+    ignored: list[IgnoredInBatch]
+    """The first 20 kinds of omissions."""
+    incidents: list[IncidentSummary]
+    """The incidents that the batch has opened, added to or closed."""
+    offset: int | None = None
+    """The number of lines that the source has got from the log, if the request names one."""
+    repeated: int
+    """Lines that the source had already got from this log."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -235,8 +270,14 @@ class ApprovedResult(TypedDict):
 class Assessment:
     """A verdict and its reasons."""
 
+    address: str | None = None
+    """The address that the event came from."""
     confidence: float
     """The amount of history behind the verdict, 0 to 1. It is not a probability."""
+    ignored: list[IgnoredField] | None = None
+    """The fields that the verdict leaves out."""
+    incidents: list[str] | None = None
+    """The incidents to which a finding belongs."""
     indicators: list[Indicator]
     """The heaviest first."""
     score: float
@@ -943,7 +984,7 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "audit.recorded"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "audit.recorded"]]
     secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
@@ -1582,7 +1623,7 @@ class FeedEvent:
 
 
 class FeedListQuery(TypedDict, total=False):
-    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored"]] | None
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed"]] | None
     """Only events of these types"""
     after: int | None
     """Events after this `seq`; 0, the default, begins at the oldest kept"""
@@ -1787,6 +1828,26 @@ class IdentityProviderOptions:
 
 
 @dataclass(frozen=True, kw_only=True)
+class IgnoredField:
+    """A field that could not be used."""
+
+    field: str
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class IgnoredInBatch:
+    """A field, or a whole line, that was left out for the same reason."""
+
+    count: int
+    field: str | None = None
+    """`null` for whole lines."""
+    first_line: int
+    """Counts from 1 at the start of the log, or else of the batch."""
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class ImportedPart:
     """The response to one part of an export."""
 
@@ -1798,6 +1859,65 @@ class ImportedPart:
     """The bytes that the tenant could still store before this part; null without a limit."""
     skipped: list[str]
     """The records of this part that this cluster cannot use, each as `collection/key: reason`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class IncidentLine:
+    """A line of a log, or an event, that was a finding."""
+
+    at: str
+    text: str
+    """At most 500 bytes, without the values of passwords and tokens."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class IncidentPoint:
+    """A measurement in the chart of an incident."""
+
+    at: str
+    expected: float | None = None
+    """`null` before the incident."""
+    finding: bool
+    value: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class IncidentSummary:
+    """An incident without its evidence, as events have it."""
+
+    findings: int
+    first_at: str
+    """The time of the first finding, by the data."""
+    id: str
+    last_at: str
+    note: str | None = None
+    """The remark of the person who has set the status."""
+    reasons: list[str]
+    """The rules of a threat, or the bases of an anomaly, in the order in which they were found."""
+    score: float
+    """The weight of its gravest reason, 0.5 to 1. An unusual number weighs at most 0.9."""
+    source: str
+    status: IncidentStatus
+    subject: str
+    """An address, `unknown` or `others` for a threat; the name of a number for an anomaly; the
+    source for a silence.
+    """
+    type: IncidentType
+
+
+class IncidentsListQuery(TypedDict, total=False):
+    consistency: Literal["linearizable", "stale"] | None
+    """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
+    status: Literal["open", "acknowledged", "expected", "closed"] | None
+    """Only incidents with this status"""
+    source: str | None
+    """Only incidents of this source"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """By age: `asc`, the default, begins with the oldest"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1832,7 +1952,7 @@ class Indicator:
     """One reason of a verdict."""
 
     basis: str
-    """The origin of `expected`: `overall`, `hour`, `level` or `rule`."""
+    """The origin of `expected`: `overall`, `hour`, `week`, `level`, `drift`, `stuck` or `rule`."""
     expected: float
     name: str
     """The name of a number in the data, or of a rule."""
@@ -2384,6 +2504,12 @@ class Citation(Location):
     version: int
 
 
+class LogPosition(TypedDict):
+    id: str
+    offset: int
+    """Lines of the log before these"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Marker:
     """Response of `POST /admin/v1/shards/{id}/digest`."""
@@ -2622,8 +2748,12 @@ class MyUser:
     """The user of the request."""
 
     email: str | None = None
+    email_verified: bool | None = None
+    groups: list[str] | None = None
     name: str
     role: str
+    second_factor: bool | None = None
+    """Whether the user has set up a second factor."""
 
 
 class NewDocument(TypedDict):
@@ -3422,6 +3552,13 @@ class PutSignInRules(TypedDict, total=False):
     """No password signs in"""
     session_max_s: int | None
     """The longest session; `null` sets no limit"""
+
+
+class PutSourceSettings(TypedDict, total=False):
+    every_finding: bool | None
+    """Sends `analysis.finding` also for repetitions"""
+    silence_after_s: int | None
+    """Seconds without data that open an incident; 0: never; absent: learned"""
 
 
 class PutTenantConfig(TypedDict):
@@ -4319,6 +4456,16 @@ class SignedUp:
 
 
 @dataclass(frozen=True, kw_only=True)
+class SourceSettings:
+    """The settings of a source."""
+
+    every_finding: bool
+    """Whether `analysis.finding` is also sent for a finding that repeats the one before."""
+    silence_after_s: int | None = None
+    """Seconds without data that open an incident. 0 switches this off; `null` learns the time."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class SpaceLoad:
     """The use of a node's memory or disk."""
 
@@ -4782,6 +4929,12 @@ class UpdateDocument(TypedDict, total=False):
     title: str | None
 
 
+class UpdateIncident(TypedDict):
+    note: NotRequired[str | None]
+    """Replaces the note; an empty one removes it"""
+    status: Literal["open", "acknowledged", "expected", "closed"]
+
+
 class UpdateTenant(TypedDict, total=False):
     domain: str | None
     """A host name that no other tenant has; it leads to the single sign-on"""
@@ -4978,6 +5131,7 @@ class AnalysisSource(Versioned):
     last_at: str
     measurements: int
     name: str
+    settings: SourceSettings | None = None
     status: str
     """`learning` or `ready`."""
 
@@ -5057,6 +5211,16 @@ class IdentityProvider(IdentityProviderOptions, Versioned):
     """The role of each group of `groups_claim`."""
     start_url: str
     """The URL at which people begin to sign in."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Incident(IncidentSummary, Versioned):
+    """An incident with its evidence."""
+
+    lines: list[IncidentLine]
+    """Of a threat: the first line of each reason, and the latest lines."""
+    points: list[IncidentPoint]
+    """Of an anomaly: values before and during it. Those of a long incident are thinned out."""
 
 
 @dataclass(frozen=True, kw_only=True)

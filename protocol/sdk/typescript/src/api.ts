@@ -11,7 +11,9 @@ import type {
   Analysis,
   AnalysisSource,
   AnalyzeAnswer,
+  AnalyzeBatch,
   AnalyzeTexts,
+  AnalyzedBatch,
   AnonymizeAnswer,
   AnonymizeTexts,
   AuditClusterListQuery,
@@ -110,6 +112,8 @@ import type {
   Health,
   IdentityProvider,
   ImportedPart,
+  Incident,
+  IncidentsListQuery,
   IndexStatus,
   Initialised,
   Invitation,
@@ -183,6 +187,7 @@ import type {
   PutRegion,
   PutRole,
   PutSignInRules,
+  PutSourceSettings,
   PutTenantConfig,
   PutUser,
   QuarantineListQuery,
@@ -260,6 +265,7 @@ import type {
   TransferShard,
   Trust,
   UpdateDocument,
+  UpdateIncident,
   UpdateTenant,
   Upload,
   UploadedFile,
@@ -290,6 +296,11 @@ export class AnalysesApi extends Resource {
   /** Analyse a measurement or an event; its source learns from it. */
   create(body: CreateAnalysis, options?: CallOptions): Promise<Analysis> {
     return this.client.json({ method: 'POST', path: '/v1/analyses', body, options });
+  }
+
+  /** Analyse lines of a log, or measurements, in order. */
+  batch(body: AnalyzeBatch, options?: CallOptions): Promise<AnalyzedBatch> {
+    return this.client.json({ method: 'POST', path: '/v1/analyses/batch', body, options });
   }
 
   /** One analysis. */
@@ -1176,6 +1187,28 @@ export class IdentityProviderApi extends Resource {
   }
 }
 
+export class IncidentsApi extends Resource {
+  /** Incidents in the order in which they were opened; closed ones stay for 90 days. */
+  list(query: IncidentsListQuery = {}, options?: CallOptions): List<Incident> {
+    return new List(this.client, { method: 'GET', path: '/v1/incidents', query, options });
+  }
+
+  /** Delete an incident with its evidence; one that is not closed is closed first. */
+  delete(id: string, options?: CallOptions): Promise<DeletedRecord> {
+    return this.client.json({ method: 'DELETE', path: path`/v1/incidents/${id}`, options });
+  }
+
+  /** One incident with its evidence. */
+  get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Incident> {
+    return this.client.json({ method: 'GET', path: path`/v1/incidents/${id}`, query, options });
+  }
+
+  /** Acknowledge an incident, mark it as expected, or close it. */
+  update(id: string, body: UpdateIncident, options?: CallOptions): Promise<Incident> {
+    return this.client.json({ method: 'PATCH', path: path`/v1/incidents/${id}`, body, options });
+  }
+}
+
 export class IndexesApi extends Resource {
   /** The indexes of the tenant, and how far they are. */
   list(options?: CallOptions): List<IndexStatus> {
@@ -1928,6 +1961,20 @@ export class SourcesApi extends Resource {
   get(name: string, query: ReadQuery = {}, options?: CallOptions): Promise<AnalysisSource> {
     return this.client.json({ method: 'GET', path: path`/v1/sources/${name}`, query, options });
   }
+
+  /** Replace the settings of a source, which is created if it is new. */
+  putSettings(
+    name: string,
+    body: PutSourceSettings = {},
+    options?: CallOptions,
+  ): Promise<AnalysisSource> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/sources/${name}/settings`,
+      body,
+      options,
+    });
+  }
 }
 
 export class TenantsApi extends Resource {
@@ -2414,6 +2461,7 @@ export class Skep extends Client {
   readonly flags = new FlagsApi(this);
   readonly groups = new GroupsApi(this);
   readonly identityProvider = new IdentityProviderApi(this);
+  readonly incidents = new IncidentsApi(this);
   readonly indexes = new IndexesApi(this);
   readonly jobs = new JobsApi(this);
   readonly keys = new KeysApi(this);

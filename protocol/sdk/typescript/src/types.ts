@@ -49,6 +49,7 @@ export interface AnalysisSource extends Versioned {
   last_at: string;
   measurements: number;
   name: string;
+  settings?: SourceSettings;
   /** `learning` or `ready`. */
   status: string;
 }
@@ -56,6 +57,18 @@ export interface AnalysisSource extends Versioned {
 /** Response of `POST /v1/analyze`. */
 export interface AnalyzeAnswer {
   results: AnalyzeResult[];
+}
+
+export interface AnalyzeBatch {
+  /** Lines of a log, or objects like the `data` of an analysis */
+  lines: unknown[];
+  /** Lets the source skip the lines that it has */
+  log?: LogPosition;
+  /** Names the baselines */
+  source: string;
+  /** Of times without an offset; UTC if absent */
+  time_zone?: string;
+  type: 'threat' | 'anomaly';
 }
 
 /** Result of one text of an analysis. */
@@ -68,6 +81,23 @@ export interface AnalyzeResult extends Verdict, Provenance {
 export interface AnalyzeTexts {
   options?: ScanOptions;
   texts: string[];
+}
+
+/** The result of a batch of lines. */
+export interface AnalyzedBatch {
+  /** Lines that were judged and billed. */
+  analyzed: number;
+  findings: number;
+  /** The analysed lines by their format. Those of the format `text` were not recognised. */
+  formats: Record<string, number>;
+  /** The first 20 kinds of omissions. */
+  ignored: IgnoredInBatch[];
+  /** The incidents that the batch has opened, added to or closed. */
+  incidents: IncidentSummary[];
+  /** The number of lines that the source has got from the log, if the request names one. */
+  offset?: number | null;
+  /** Lines that the source had already got from this log. */
+  repeated: number;
 }
 
 /** Response of `POST /v1/anonymize`. */
@@ -134,8 +164,14 @@ export interface ApprovedResult {
 
 /** A verdict and its reasons. */
 export interface Assessment {
+  /** The address that the event came from. */
+  address?: string | null;
   /** The amount of history behind the verdict, 0 to 1. It is not a probability. */
   confidence: number;
+  /** The fields that the verdict leaves out. */
+  ignored?: IgnoredField[];
+  /** The incidents to which a finding belongs. */
+  incidents?: string[];
   /** The heaviest first. */
   indicators: Indicator[];
   /** 0 to 1; from 0.5 on it is a finding. */
@@ -824,7 +860,7 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'audit.recorded')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'audit.recorded')[];
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
   secret?: string;
   url: string;
@@ -1520,7 +1556,7 @@ export interface FeedEvent {
 
 export interface FeedListQuery {
   /** Only events of these types */
-  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored')[] | null | undefined;
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed')[] | null | undefined;
   /** Events after this `seq`; 0, the default, begins at the oldest kept */
   after?: number | null | undefined;
   /** Instead of `after`: the stored position of this reader */
@@ -1724,6 +1760,22 @@ export interface IdentityProviderOptions {
   scopes?: string[];
 }
 
+/** A field that could not be used. */
+export interface IgnoredField {
+  field: string;
+  reason: string;
+}
+
+/** A field, or a whole line, that was left out for the same reason. */
+export interface IgnoredInBatch {
+  count: number;
+  /** `null` for whole lines. */
+  field?: string | null;
+  /** Counts from 1 at the start of the log, or else of the batch. */
+  first_line: number;
+  reason: string;
+}
+
 /** The response to one part of an export. */
 export interface ImportedPart {
   /** The bytes that this part stores. */
@@ -1734,6 +1786,74 @@ export interface ImportedPart {
   room?: number | null;
   /** The records of this part that this cluster cannot use, each as `collection/key: reason`. */
   skipped: string[];
+}
+
+/** An incident with its evidence. */
+export interface Incident extends IncidentSummary, Versioned {
+  /** Of a threat: the first line of each reason, and the latest lines. */
+  lines: IncidentLine[];
+  /** Of an anomaly: values before and during it. Those of a long incident are thinned out. */
+  points: IncidentPoint[];
+}
+
+/** A line of a log, or an event, that was a finding. */
+export interface IncidentLine {
+  at: string;
+  /** At most 500 bytes, without the values of passwords and tokens. */
+  text: string;
+}
+
+/** A measurement in the chart of an incident. */
+export interface IncidentPoint {
+  at: string;
+  /** `null` before the incident. */
+  expected?: number | null;
+  finding: boolean;
+  value: number;
+}
+
+/** The state of an incident. */
+export type IncidentStatus = 'open' | 'acknowledged' | 'expected' | 'closed';
+
+/** An incident without its evidence, as events have it. */
+export interface IncidentSummary {
+  findings: number;
+  /** The time of the first finding, by the data. */
+  first_at: string;
+  id: string;
+  last_at: string;
+  /** The remark of the person who has set the status. */
+  note?: string | null;
+  /** The rules of a threat, or the bases of an anomaly, in the order in which they were found. */
+  reasons: string[];
+  /** The weight of its gravest reason, 0.5 to 1. An unusual number weighs at most 0.9. */
+  score: number;
+  source: string;
+  status: IncidentStatus;
+  /**
+   * An address, `unknown` or `others` for a threat; the name of a number for an anomaly; the source
+   * for a silence.
+   */
+  subject: string;
+  type: IncidentType;
+}
+
+/** The type of an incident. */
+export type IncidentType = 'threat' | 'anomaly' | 'silence';
+
+export interface IncidentsListQuery {
+  /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
+  consistency?: 'linearizable' | 'stale' | null | undefined;
+  /** Only incidents with this status */
+  status?: 'open' | 'acknowledged' | 'expected' | 'closed' | null | undefined;
+  /** Only incidents of this source */
+  source?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** By age: `asc`, the default, begins with the oldest */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
 }
 
 /** One index of a tenant. */
@@ -1764,7 +1884,7 @@ export interface IndexStatus {
 
 /** One reason of a verdict. */
 export interface Indicator {
-  /** The origin of `expected`: `overall`, `hour`, `level` or `rule`. */
+  /** The origin of `expected`: `overall`, `hour`, `week`, `level`, `drift`, `stuck` or `rule`. */
   basis: string;
   expected: number;
   /** The name of a number in the data, or of a rule. */
@@ -2262,6 +2382,12 @@ export interface Location {
   table_header?: string | null;
 }
 
+export interface LogPosition {
+  id: string;
+  /** Lines of the log before these */
+  offset: number;
+}
+
 /** Response of `POST /admin/v1/shards/{id}/digest`. */
 export interface Marker {
   applied: number;
@@ -2470,8 +2596,12 @@ export interface MyKey {
 /** The user of the request. */
 export interface MyUser {
   email?: string | null;
+  email_verified?: boolean;
+  groups?: string[];
   name: string;
   role: string;
+  /** Whether the user has set up a second factor. */
+  second_factor?: boolean;
 }
 
 export interface NewDocument {
@@ -3241,6 +3371,13 @@ export interface PutSignInRules {
   require_sso?: boolean;
   /** The longest session; `null` sets no limit */
   session_max_s?: number | null;
+}
+
+export interface PutSourceSettings {
+  /** Sends `analysis.finding` also for repetitions */
+  every_finding?: boolean;
+  /** Seconds without data that open an incident; 0: never; absent: learned */
+  silence_after_s?: number;
 }
 
 export interface PutTenantConfig {
@@ -4150,6 +4287,14 @@ export interface SignedUp {
   user: User;
 }
 
+/** The settings of a source. */
+export interface SourceSettings {
+  /** Whether `analysis.finding` is also sent for a finding that repeats the one before. */
+  every_finding: boolean;
+  /** Seconds without data that open an incident. 0 switches this off; `null` learns the time. */
+  silence_after_s?: number | null;
+}
+
 /** The use of a node's memory or disk. */
 export interface SpaceLoad {
   /** Nodes that would bring the utilization to 0.8, if all nodes are like this one. */
@@ -4559,6 +4704,12 @@ export interface UpdateDocument {
   /** An object of at most 16 KiB */
   metadata?: Record<string, any>;
   title?: string;
+}
+
+export interface UpdateIncident {
+  /** Replaces the note; an empty one removes it */
+  note?: string;
+  status: 'open' | 'acknowledged' | 'expected' | 'closed';
 }
 
 export interface UpdateTenant {
