@@ -126,11 +126,11 @@ fn replay(series: &Series) -> Result<Alerts> {
         let observation =
             Observation::read(Kind::Anomaly, [("value".to_owned(), value.into())], at)
                 .map_err(|mistakes| anyhow!("{mistakes:?}"))?;
-        let told = monitor.observe(&observation)?;
-        if told.opened > 0 {
+        let replayed = monitor.observe(&observation)?;
+        if replayed.opened > 0 {
             alerts.incidents.push(point);
         }
-        if told.assessment.score >= FINDING {
+        if replayed.assessment.score >= FINDING {
             alerts.findings.push(point);
         }
     }

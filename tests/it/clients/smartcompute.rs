@@ -27,7 +27,7 @@ async fn events_keep_their_time_and_optimizations_have_their_own_result() {
             same("search", &result["recommended"]["search"], &json!({"mode": mode, "rerank": false}))?;
         }
 
-        let mut sample = json!({"id": "b", "type": "anomaly_detection", "data": {"cpu": "99", "load": 1}});
+        let mut sample = json!({"id": "b", "type": "anomaly_detection", "data": {"cpu": "high", "load": 1}});
         let taken = call(cluster, 0, key, "POST", "/smartcompute/analyze", Some(&sample)).await?;
         same("ignored", taken.header("skep-ignored"), Some("/data/cpu"))?;
         sample["metadata"] = json!({"source": 7});

@@ -151,7 +151,7 @@ impl Analyze {
                 .judge(&observation)
                 .map_err(|error| Problem::invalid("/data", error.to_string()))?;
             let filed = tracker.file(&observation, judgement).await?;
-            let is_told = filed.is_news
+            let is_published = filed.is_news
                 || tracker.source.settings.every_finding && filed.assessment.score >= FINDING;
             let analysis = api::analyses::Analysis {
                 id: key.to_string(),
@@ -165,7 +165,7 @@ impl Analyze {
             };
             let mut transaction = Transaction::default();
             tracker.write(&mut transaction)?;
-            if is_told {
+            if is_published {
                 transaction.writes.push(Write::Publish(
                     Event::new(ANALYSIS_FINDING, &analysis).map_err(internal)?,
                 ));

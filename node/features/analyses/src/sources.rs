@@ -118,6 +118,9 @@ impl Source {
         windows: &mut Windows,
     ) -> Result<Judgement, TooManySeries> {
         let Observation { kind, at, numbers, event, .. } = observation;
+        // Values without times may arrive in one millisecond, and must not count as one that was sent again.
+        let learned_at =
+            if observation.has_time { *at } else { self.history.last.plus_ms(1).max(*at) };
         let mut ignored = observation.ignored.clone();
         let mut indicators = Vec::new();
         let mut readings = Vec::new();
@@ -128,7 +131,7 @@ impl Source {
                 continue;
             }
             let series = self.series.entry(name.clone()).or_default();
-            indicators.extend(series.observe(name, *value, *at));
+            indicators.extend(series.observe(name, *value, learned_at));
             readings.push(Reading {
                 name: name.clone(),
                 value: *value,
@@ -144,6 +147,13 @@ impl Source {
                     indicator.weight >= FINDING && !is_pattern(&indicator.basis)
                 });
                 indicators.extend(self.traffic.observe(event, *at, &mut windows.suspects));
+                if std::mem::take(&mut windows.suspects.has_overflowed) {
+                    let reason = "too many addresses fail at once; those with the fewest failures were forgotten";
+                    ignored.push(IgnoredField {
+                        field: "src_ip".to_owned(),
+                        reason: reason.to_owned(),
+                    });
+                }
             }
         }
         indicators.sort_by(|a, b| b.weight.total_cmp(&a.weight));
@@ -151,7 +161,7 @@ impl Source {
         let address = event.address.map(|address| address.to_string());
         let assessment = Assessment { address, ignored, ..self.assess(*kind, *at, indicators) };
         self.findings += u64::from(assessment.score >= FINDING);
-        self.history.add(*at);
+        self.history.add(learned_at);
         Ok(Judgement { assessment, readings })
     }
 

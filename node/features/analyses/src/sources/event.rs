@@ -25,8 +25,13 @@ pub(crate) struct Event {
 /// The outcome of attempts to log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Login {
-    Failed { times: u32, stage: Stage },
+    Failed {
+        times: u32,
+        stage: Stage,
+    },
     Succeeded,
+    /// A web server has served a request with a user name. It logs the name for a public page too, unchecked.
+    Served,
 }
 
 /// The step of a login that reports a failure. sshd logs one attempt at several of them, so each is counted apart.

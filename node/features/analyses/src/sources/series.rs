@@ -121,9 +121,7 @@ impl Series {
         if at > self.history.last {
             week.learn(value, at);
             drifted = drift.observe(value, at, week);
-        }
-        // The values of a batch without times all have the same one.
-        if at >= self.history.last {
+
             stuck = repeats.observe(value, self.overall.mean);
         }
         let is_usual_for_week = weekly.is_some_and(|weekly| !weekly.is_outside());

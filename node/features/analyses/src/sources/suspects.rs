@@ -14,13 +14,11 @@ use super::rule;
 
 mod marks;
 
-use marks::{Mark, Sign, Suspect};
+use marks::{LONG_S, Mark, SHORT_S, Sign, Suspect};
 
 /// The weight of a login after many failures, which is above that of any other reason.
 pub(crate) const BREAK_IN: f64 = 0.95;
 const BYTES_MAX: usize = 44 << 10;
-const SHORT_S: u64 = 300;
-const LONG_S: u64 = 3_600;
 
 const GUESSING: Rule =
     Rule { name: "failed_logins", count: 10, within_s: SHORT_S, expected: 0, weight: 0.7 };
@@ -57,7 +55,11 @@ struct Rule {
 
 impl Rule {
     fn check(&self, suspect: &Suspect, sign: Sign, at_s: u64) -> Option<Indicator> {
-        let count = suspect.count(sign, at_s, self.within_s);
+        self.check_until(suspect, sign, suspect.window_end_s(sign, at_s, self.within_s))
+    }
+
+    fn check_until(&self, suspect: &Suspect, sign: Sign, end_s: u64) -> Option<Indicator> {
+        let count = suspect.count(sign, end_s, self.within_s);
         (count >= self.count).then(|| rule(self.name, count, self.expected, self.weight))
     }
 }
@@ -67,6 +69,9 @@ impl Rule {
 pub(super) struct Suspects {
     by_address: BTreeMap<IpAddr, Suspect>,
     bytes: usize,
+    /// Whether recent failures were dropped for lack of room.
+    #[serde(skip)]
+    pub(super) has_overflowed: bool,
 }
 
 impl Suspects {
@@ -81,7 +86,7 @@ impl Suspects {
         };
         let mut suspect = self.by_address.remove(&address).unwrap_or_default();
         self.bytes = self.bytes.saturating_sub(suspect.bytes(address));
-        suspect.marks.retain(|mark| mark.at_s.abs_diff(at_s) <= LONG_S);
+
         let found = judge(&mut suspect, event, at_s);
         if self.bytes + suspect.bytes(address) > BYTES_MAX {
             self.make_room(at_s);
@@ -105,11 +110,14 @@ impl Suspects {
         all.sort_by_cached_key(|(_, suspect)| {
             Reverse((suspicion(suspect, at_s), suspect.last_s()))
         });
-        for (address, suspect) in all {
-            if self.bytes >= BYTES_MAX / 4 * 3 {
-                return;
+        for (address, mut suspect) in all {
+            if self.bytes < BYTES_MAX / 4 * 3 {
+                suspect.condense();
+                self.insert(address, suspect);
+            } else {
+                self.has_overflowed |=
+                    Sign::FAILURES.into_iter().any(|sign| suspect.count(sign, at_s, LONG_S) > 0);
             }
-            self.insert(address, suspect);
         }
     }
 
@@ -129,12 +137,14 @@ fn suspicion(suspect: &Suspect, at_s: u64) -> u64 {
         (false, ..=SHORT_S) => 1,
         _ => 0,
     };
-    suspect.marks.iter().map(weight).sum()
+    suspect.marks.iter().map(|mark| weight(mark) * u64::from(mark.times)).sum()
 }
 
 fn judge(suspect: &mut Suspect, event: &Event, at_s: u64) -> Vec<Indicator> {
     let mut found = Vec::new();
     let user = event.user.as_deref().map(hash);
+    let is_own_failure =
+        |mark: &Mark| mark.sign.is_of_login() && Some(mark.key) == user && mark.at_s <= at_s;
     let mut guessed_user = None;
     match event.login {
         Some(Login::Failed { times: times @ 1.., stage }) => {
@@ -142,7 +152,6 @@ fn judge(suspect: &mut Suspect, event: &Event, at_s: u64) -> Vec<Indicator> {
             suspect.add_failure(
                 Mark { sign, at_s, key: user.unwrap_or_default(), times },
                 SLOW_GUESSING.count,
-                SHORT_S,
             );
             found.extend(
                 [GUESSING, SLOW_GUESSING].iter().find_map(|rule| rule.check(suspect, sign, at_s)),
@@ -150,13 +159,14 @@ fn judge(suspect: &mut Suspect, event: &Event, at_s: u64) -> Vec<Indicator> {
             guessed_user = user;
         }
         Some(Login::Succeeded) => {
-            let guessed =
-                Sign::FAILURES.into_iter().find_map(|sign| GUESSED.check(suspect, sign, at_s));
-            found.extend(guessed.or_else(|| SPRAYED.check(suspect, Sign::User, at_s)));
+            found.extend(break_in(suspect, at_s));
             // Otherwise the typing errors of an office behind one address would add up.
-            suspect.marks.retain(|mark| !mark.sign.is_of_login() || Some(mark.key) != user);
+            suspect.marks.retain(|mark| !is_own_failure(mark));
         }
-        Some(Login::Failed { .. }) | None => {}
+        Some(Login::Served) if suspect.marks.iter().any(is_own_failure) => {
+            found.extend(break_in(suspect, at_s))
+        }
+        Some(Login::Failed { .. } | Login::Served) | None => {}
     }
     let path = event.missing_path.as_deref().filter(|path| !is_asset(path)).map(hash);
     for (rule, sign, key) in [
@@ -169,6 +179,12 @@ fn judge(suspect: &mut Suspect, event: &Event, at_s: u64) -> Vec<Indicator> {
         found.extend(rule.check(suspect, sign, at_s));
     }
     found
+}
+
+fn break_in(suspect: &Suspect, at_s: u64) -> Option<Indicator> {
+    let guessed =
+        Sign::FAILURES.into_iter().find_map(|sign| GUESSED.check_until(suspect, sign, at_s));
+    guessed.or_else(|| SPRAYED.check_until(suspect, Sign::User, at_s))
 }
 
 fn is_asset(path: &str) -> bool {

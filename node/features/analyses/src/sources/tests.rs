@@ -159,3 +159,66 @@ fn an_application_reports_its_logins_in_its_own_words() {
         assert_eq!(observe(&mut source, Kind::Threat, 1, &last).verdict, verdict, "{last}");
     }
 }
+
+#[test]
+fn requests_are_logins_only_where_a_password_is_checked() {
+    let check = |requests: &[(usize, &str, &str, u16)]| {
+        let mut source = source();
+        let mut names = String::new();
+        for &(count, user, request, status) in requests {
+            let line = format!(
+                r#"192.0.2.1 - {user} [01/Oct/2024:10:00:00 +0000] "{request} HTTP/1.1" {status} 5"#
+            );
+            for _ in 0..count {
+                names = observe(&mut source, Kind::Threat, 0, &json!({"message": line}))
+                    .indicators
+                    .into_iter()
+                    .map(|it| it.name)
+                    .collect();
+            }
+        }
+        names
+    };
+    assert_eq!(check(&[(10, "-", "POST /ajax.php?action=login", 401)]), "");
+    assert_eq!(check(&[(10, "-", "POST //xmlrpc.php", 200)]), "failed_logins");
+    assert_eq!(check(&[(10, "a", "GET /", 401), (1, "a", "GET /", 200)]), "login_after_failures");
+    assert_eq!(check(&[(10, "a", "GET /", 401), (1, "b", "GET /", 200)]), "");
+    assert_eq!(
+        check(&[(9, "a", "GET /", 401), (1, "a", "GET /public", 200), (1, "a", "GET /", 401)]),
+        "failed_logins"
+    );
+    assert_eq!(
+        check(&[(1, "-", "GET /?-d+auto_prepend_file%3dphp://input", 200)]),
+        "path_traversal"
+    );
+}
+
+#[test]
+fn other_servers_report_failed_logins() {
+    for message in [
+        "dropbear[1]: Bad password attempt for 'root' from 192.0.2.1:4000",
+        "vsftpd[1]: [ftp] FAIL LOGIN: Client \"::ffff:192.0.2.1\"",
+        "gitea[1]: Failed authentication attempt for root from 192.0.2.1:0",
+    ] {
+        let line = format!("Fri 2024-10-04 00:00:00 UTC gate {message}");
+        let read = Observation::read(
+            Kind::Threat,
+            [("message".to_owned(), json!(line))],
+            Time::of_day(20_001),
+        )
+        .unwrap();
+        assert_eq!(
+            (read.at, read.event.address, read.event.login.is_some()),
+            (Time::of_day(20_000), "192.0.2.1".parse().ok(), true),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn values_without_times_can_be_stuck() {
+    let mut source = source();
+    let mut found = (0..200)
+        .map(|step| observe(&mut source, Kind::Anomaly, 0, &json!({"x": noise(step.min(150))})));
+    assert!(found.any(|it| it.indicators.iter().any(|it| it.basis == "stuck")));
+}

@@ -178,15 +178,9 @@ impl<R: Records> Tracker<R> {
 
     async fn add_to_current(&mut self, finding: &Finding<'_>) -> Result<Option<Report>, R::Error> {
         let Self { log, now, .. } = *self;
-        let Some(id) = self.monitor.current(finding.kind, finding.subject) else { return Ok(None) };
+        let Some(id) = self.current(finding).await? else { return Ok(None) };
         let Some(incident) = self.incident(&id).await? else { return Ok(None) };
         let is_threat = finding.kind == IncidentType::Threat;
-        let apart_ms =
-            finding.at.ms_since(incident.last_at).max(incident.first_at.ms_since(finding.at));
-        if is_threat && apart_ms > QUIET_MS {
-            self.set_status(&id, IncidentStatus::Closed).await?;
-            return Ok(None);
-        }
         let is_known = incident.covers(finding);
         let is_repeated = if is_threat {
             is_known && finding.reasons.iter().copied().all(is_counted)
@@ -203,6 +197,28 @@ impl<R: Records> Tracker<R> {
         }
         self.monitor.put(entry);
         Ok(Some(Report { id, is_news: !is_repeated }))
+    }
+
+    /// An address has several open incidents while logs of different times are sent.
+    async fn current(&mut self, finding: &Finding<'_>) -> Result<Option<RecordKey>, R::Error> {
+        if finding.kind != IncidentType::Threat {
+            return Ok(self.monitor.current(finding.kind, finding.subject));
+        }
+        let open = self
+            .monitor
+            .about(finding.kind, finding.subject)
+            .filter(|entry| !entry.is_expected)
+            .map(|entry| entry.id.clone())
+            .collect::<Vec<_>>();
+        for id in open {
+            let Some(incident) = self.incident(&id).await? else { continue };
+            let apart_ms =
+                finding.at.ms_since(incident.last_at).max(incident.first_at.ms_since(finding.at));
+            if apart_ms <= QUIET_MS || finding.subject == OTHERS {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
     }
 
     fn open(&mut self, finding: &Finding<'_>) -> Report {

@@ -108,7 +108,7 @@ impl Shard {
             .collect()
     }
 
-    fn told(&mut self) -> String {
+    fn take_events(&mut self) -> String {
         std::mem::take(&mut self.events).join(", ")
     }
 }
@@ -135,13 +135,13 @@ fn a_graver_reason_opens_an_acknowledged_incident_and_a_quiet_hour_closes_it() {
     shard.send(Kind::Threat, [guesses(0, 1)]);
     shard.decide(IncidentStatus::Acknowledged);
     shard.send(Kind::Threat, (1..40).map(|second| guesses(second, 1)));
-    assert_eq!(shard.told(), "opened 2001:db8::1, acknowledged 2001:db8::1");
+    assert_eq!(shard.take_events(), "opened 2001:db8::1, acknowledged 2001:db8::1");
     shard.send(
         Kind::Threat,
         [login(40, 1)].into_iter().chain((41..60).map(|second| guesses(second, 1))),
     );
     shard.wait(HOUR - 1);
-    assert_eq!(shard.told(), "escalated 2001:db8::1");
+    assert_eq!(shard.take_events(), "escalated 2001:db8::1");
     let incident = json!(shard.all::<StoredIncident>()[0]);
     assert_eq!(
         json!([incident["status"], incident["findings"], incident["score"]]),
@@ -149,7 +149,7 @@ fn a_graver_reason_opens_an_acknowledged_incident_and_a_quiet_hour_closes_it() {
     );
     assert!(incident["lines"][1]["text"].as_str().unwrap().contains("Accepted"));
     shard.wait(1);
-    assert_eq!(shard.told(), "closed 2001:db8::1");
+    assert_eq!(shard.take_events(), "closed 2001:db8::1");
 }
 
 #[test]
@@ -158,10 +158,10 @@ fn only_its_own_log_shows_that_a_threat_is_over() {
     shard.send(Kind::Threat, [guesses(0, 1)]);
     shard.log = Some(Tag::of("access"));
     shard.send(Kind::Threat, [login(9 * HOUR, 2)]);
-    assert_eq!(shard.told(), "opened 2001:db8::1");
+    assert_eq!(shard.take_events(), "opened 2001:db8::1");
     shard.log = Some(Tag::of("auth"));
     shard.send(Kind::Threat, [login(HOUR + 1, 2)]);
-    assert_eq!(shard.told(), "closed 2001:db8::1");
+    assert_eq!(shard.take_events(), "closed 2001:db8::1");
 }
 
 #[test]
@@ -170,12 +170,12 @@ fn an_expected_threat_is_quiet_a_month_later_but_a_new_reason_is_not() {
     shard.send(Kind::Threat, [guesses(0, 1)]);
     shard.wait(HOUR);
     shard.decide(IncidentStatus::Expected);
-    shard.told();
+    shard.take_events();
     shard.wait(MONTH);
     shard.send(Kind::Threat, [guesses(2 * MONTH, 1), guesses(2 * MONTH, 2)]);
-    assert_eq!(shard.told(), "opened 2001:db8::2");
+    assert_eq!(shard.take_events(), "opened 2001:db8::2");
     shard.send(Kind::Threat, [login(2 * MONTH, 1)]);
-    assert_eq!(shard.told(), "opened 2001:db8::1");
+    assert_eq!(shard.take_events(), "opened 2001:db8::1");
 }
 
 #[test]
@@ -184,9 +184,9 @@ fn an_expected_spike_does_not_hide_a_larger_one() {
     shard.send(Kind::Anomaly, cpu(0..300, 20.0).chain(cpu(300..301, 50.0)));
     shard.decide(IncidentStatus::Expected);
     shard.send(Kind::Anomaly, cpu(301..900, 20.0).chain(cpu(900..901, 52.0)));
-    assert_eq!(shard.told(), "opened cpu, expected cpu");
+    assert_eq!(shard.take_events(), "opened cpu, expected cpu");
     shard.send(Kind::Anomaly, cpu(901..902, 95.0));
-    assert_eq!(shard.told(), "opened cpu");
+    assert_eq!(shard.take_events(), "opened cpu");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_lasting_shift_is_one_incident_however_the_requests_are_cut() {
     let [whole, cut] = [2000, 7].map(|length| {
         let mut shard = Shard { now_s: MONTH, ..Shard::default() };
         all.chunks(length).for_each(|some| shard.send(Kind::Anomaly, some.to_vec()));
-        assert_eq!(shard.told(), "opened cpu, closed cpu");
+        assert_eq!(shard.take_events(), "opened cpu, closed cpu");
         let mut incident = json!(shard.all::<StoredIncident>()[0]);
         incident["id"].take();
         incident
@@ -212,12 +212,12 @@ fn a_source_that_falls_silent_is_one_incident() {
     let mut shard = Shard::default();
     cpu(0..200, 20.0).for_each(|point| shard.send(Kind::Anomaly, [point]));
     shard.wait(120);
-    assert_eq!(shard.told(), "");
+    assert_eq!(shard.take_events(), "");
     shard.wait(HOUR);
     shard.wait(HOUR);
-    assert_eq!(shard.told(), "opened web");
+    assert_eq!(shard.take_events(), "opened web");
     shard.send(Kind::Anomaly, cpu(400..402, 20.0));
-    assert_eq!(shard.told(), "closed web");
+    assert_eq!(shard.take_events(), "closed web");
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn old_measurements_show_their_hole_and_promise_no_more() {
     let mut shard = Shard { now_s: MONTH, ..Shard::default() };
     shard.send(Kind::Anomaly, cpu(0..200, 20.0).chain(cpu(400..410, 20.0)));
     shard.wait(MONTH);
-    assert_eq!(shard.told(), "opened web, closed web");
+    assert_eq!(shard.take_events(), "opened web, closed web");
 }
 
 #[test]
@@ -247,7 +247,7 @@ fn a_flood_shares_one_incident_hides_no_break_in_and_fits_the_records() {
             });
         }
     });
-    shard.told();
+    shard.take_events();
     shard.send(
         Kind::Threat,
         (1000..1300).map(|host| guesses(0, host)).chain((1250..1300).map(|host| login(1, host))),
@@ -274,4 +274,16 @@ fn a_deleted_source_leaves_only_closed_incidents() {
         .filter(|it| it.status == IncidentStatus::Closed)
         .count();
     assert_eq!((closed, shard.records.len()), (20, 20));
+}
+
+#[test]
+fn an_old_log_leaves_the_present_incident_of_its_address_open() {
+    let mut shard = Shard::default();
+    shard.send(Kind::Threat, [guesses(MONTH, 1)]);
+    shard.send(Kind::Threat, [guesses(0, 1), login(MONTH, 1)]);
+    let all = shard.all::<StoredIncident>();
+    assert_eq!(
+        Vec::from_iter(all.iter().map(|it| (it.first_at, it.status, it.score))),
+        [(time(MONTH), IncidentStatus::Open, 0.95), (time(0), IncidentStatus::Closed, 0.7)]
+    );
 }

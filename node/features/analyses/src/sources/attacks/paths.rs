@@ -65,7 +65,9 @@ fn is_traversal(path: &str) -> bool {
     climbs(path)
         || is_padded(path)
         || names_system_file(path)
-        || WRAPPERS.iter().any(|wrapper| path.starts_with(wrapper))
+        || WRAPPERS.iter().any(|wrapper| {
+            occurs(path, wrapper, |around| around.before.is_empty() || around.before.ends_with('='))
+        })
 }
 
 /// Whether the path climbs twice, or above its root. A single step up is a usual relative link.

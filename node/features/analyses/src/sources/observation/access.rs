@@ -7,6 +7,12 @@ use super::draft::{Draft, is_given};
 use super::{Format, addresses};
 use crate::sources::event::{Event, Login, Place, Stage};
 
+/// Parts of the paths at which applications check passwords.
+const LOGIN_PATHS: [&str; 8] =
+    ["login", "logon", "signin", "sign-in", "sign_in", "auth", "session", "token"];
+/// These answer a wrong password with 200.
+const WORDPRESS_LOGINS: [&str; 2] = ["/wp-login.php", "/xmlrpc.php"];
+
 /// The first line of an HTTP request.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Request<'a> {
@@ -34,11 +40,25 @@ impl<'a> Request<'a> {
     /// Notes the meaning of the status in an event that already has its user.
     pub(super) fn answered(self, status: u16, event: &mut Event) {
         // A browser gets one 401 before it asks for the password.
-        if status == 401 && (event.user.is_some() || self.method.eq_ignore_ascii_case("POST")) {
+        if status == 401 && event.user.is_some() || self.is_refused_form(status) {
             event.login = Some(Login::Failed { times: 1, stage: Stage::Password });
+        } else if (200..300).contains(&status) && event.user.is_some() {
+            event.login.get_or_insert(Login::Served);
         }
         if status == 404 && is_given(self.target) {
             event.missing_path = self.target.split('?').next().map(str::to_owned);
+        }
+    }
+
+    fn is_refused_form(self, status: u16) -> bool {
+        if !self.method.eq_ignore_ascii_case("POST") {
+            return false;
+        }
+        let path = self.target.split('?').next().unwrap_or_default().to_ascii_lowercase();
+        match status {
+            200 => WORDPRESS_LOGINS.iter().any(|page| self.target.ends_with(page)),
+            401 => LOGIN_PATHS.iter().any(|word| path.contains(word)),
+            _ => false,
         }
     }
 }

@@ -202,9 +202,9 @@ impl<'a> Found<'a> {
             request.answered(status, event);
         }
         // Shippers mark each of sshd's lines about one attempt as a failure; only the line tells the stage.
-        if event.login.is_none() && draft.format != Format::Sshd {
+        if matches!(event.login, None | Some(Login::Served)) && draft.format != Format::Sshd {
             let outcome = self.outcome.filter(|_| self.is_authentication);
-            event.login = outcome.or(self.phrase);
+            event.login = outcome.or(self.phrase).or(event.login);
         }
         match self.failed_logins {
             Some(0) => event.login = event.login.filter(|login| *login == Login::Succeeded),

@@ -7,7 +7,10 @@ use super::draft::Draft;
 use super::lines::word_after;
 use crate::sources::event::{Login, Stage};
 
-const FAILURES: [&str; 6] = [
+const FAILURES: [&str; 9] = [
+    "bad password attempt",
+    "fail login",
+    "failed authentication",
     "failed password",
     "authentication failure",
     "authentication failed",
@@ -63,7 +66,7 @@ pub(super) fn in_phrase(text: &str) -> Option<Login> {
 }
 
 pub(super) fn reports_failure(text: &str) -> bool {
-    if !text.contains("ail") && !text.contains("AIL") {
+    if !text.contains("ail") && !text.contains("AIL") && !text.contains("ad password") {
         return false;
     }
     let text = text.to_ascii_lowercase();

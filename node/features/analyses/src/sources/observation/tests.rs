@@ -52,7 +52,7 @@ const EVENTS: &str = r#"
 {"src_ip":"192.0.2.1","event":"LOGIN_FAILED","at":"soon"} => json 192.0.2.1 1xPassword !at
 {"src_ip":"192.0.2.1","failed_logins":12} => json 192.0.2.1 12xPassword
 {"source":{"ip":"192.0.2.1"},"user.name":"a","event":{"category":["authentication"],"outcome":"success"}} => json 192.0.2.1 in a
-{"request":{"remote_ip":"192.0.2.1","method":"POST","uri":"/"},"status":401,"size":9,"duration":1} => json 192.0.2.1 1xPassword
+{"request":{"remote_ip":"192.0.2.1","method":"POST","uri":"/login"},"status":401,"size":9,"duration":1} => json 192.0.2.1 1xPassword
 {"ClientHost":"192.0.2.1","RequestPath":"/a?b","DownstreamStatus":404,"RequestCount":7} => json 192.0.2.1 /a
 {"id.orig_h":"192.0.2.1","id.orig_p":5,"id.resp_p":22,"auth_success":false} => json 192.0.2.1 :22 1xPassword
 {"log":"{\"remote_addr\":\"192.0.2.1\",\"request\":\"GET /a HTTP/2.0\",\"status\":\"404\"}\n"} => json 192.0.2.1 /a
@@ -78,6 +78,7 @@ fn summary(observation: Observation) -> String {
     words.extend(event.login.map(|login| match login {
         Login::Failed { times, stage } => format!("{times}x{stage:?}"),
         Login::Succeeded => "in".to_owned(),
+        Login::Served => "served".to_owned(),
     }));
     words.extend(event.user);
     words.extend(event.missing_path);

@@ -58,7 +58,7 @@ impl Clock {
 
     /// Removes a time from the start of a text, which is unchanged if it has none.
     pub(super) fn take(&self, text: &mut &str) -> Option<Stamp> {
-        for form in [Self::syslog, Self::iso, Self::common_log, Self::ctime] {
+        for form in [Self::syslog, Self::iso, Self::common_log, Self::ctime, Self::journal] {
             let mut cursor = Cursor(text);
             if let Some(stamp) = form(self, &mut cursor) {
                 *text = cursor.0;
@@ -106,6 +106,12 @@ impl Clock {
         let of_day = cursor.skip(" ")?.time_of_day()?;
         let year = cursor.skip(" ")?.digits(4)?;
         self.with_offset(Date::new(year, month, day).ok()?.to_datetime(of_day), cursor)
+    }
+
+    /// `Mon 2026-03-02 10:00:00 UTC`
+    fn journal(&self, cursor: &mut Cursor<'_>) -> Option<Stamp> {
+        cursor.0 = cursor.0.get("Mon".len()..)?;
+        self.iso(cursor.skip(" ")?)
     }
 
     fn with_offset(&self, civil: DateTime, cursor: &mut Cursor<'_>) -> Option<Stamp> {

@@ -31,7 +31,7 @@ impl Noise {
 
 /// The findings and incidents of one series.
 #[derive(Debug, Default)]
-struct Told {
+struct Reported {
     findings: Vec<u64>,
     opened: Vec<u64>,
     /// The bases of the findings, each once.
@@ -39,7 +39,7 @@ struct Told {
     is_open: bool,
 }
 
-impl Told {
+impl Reported {
     fn has(&self, basis: &str) -> bool {
         self.bases.iter().any(|known| known == basis)
     }
@@ -51,25 +51,25 @@ fn check(
     pause: u64,
     end: u64,
     mut value: impl FnMut(u64, f64) -> f64,
-    holds: impl Fn(&Told) -> bool,
+    holds: impl Fn(&Reported) -> bool,
 ) {
     for seed in 0..SEEDS {
         let mut noise = Noise(seed * DAY + pause);
         let mut series = Series::default();
-        let mut told = Told::default();
+        let mut reported = Reported::default();
         for second in (0..end).step_by(pause as usize) {
             let indicator = series.observe("x", value(second, noise.draw()), time(second));
             if let Some(finding) = indicator.filter(|indicator| indicator.weight >= FINDING) {
                 assert!(series.is_disturbed());
-                told.findings.push(second);
-                told.opened.extend((!told.is_open).then_some(second));
-                if !told.has(&finding.basis) {
-                    told.bases.push(finding.basis);
+                reported.findings.push(second);
+                reported.opened.extend((!reported.is_open).then_some(second));
+                if !reported.has(&finding.basis) {
+                    reported.bases.push(finding.basis);
                 }
             }
-            told.is_open = series.is_disturbed();
+            reported.is_open = series.is_disturbed();
         }
-        assert!(holds(&told), "pause {pause}, seed {seed}: {told:?}");
+        assert!(holds(&reported), "pause {pause}, seed {seed}: {reported:?}");
     }
 }
 
@@ -92,7 +92,7 @@ fn is_work(second: u64) -> bool {
 #[test]
 fn plain_noise_opens_no_incident() {
     for pause in [1, 300, HOUR, DAY] {
-        check(pause, 3000 * pause, |_, noise| 50.0 + noise, |told| told.opened.is_empty());
+        check(pause, 3000 * pause, |_, noise| 50.0 + noise, |reported| reported.opened.is_empty());
     }
 }
 
@@ -101,7 +101,9 @@ fn separate_spikes_are_separate_incidents() {
     for (pause, apart) in [(1, 1800), (60, 3 * HOUR), (300, DAY), (HOUR, 2 * DAY)] {
         let spikes = [500 * pause, 500 * pause + apart];
         let value = |second, noise| 50.0 + noise + step(spikes.contains(&second), 20.0);
-        check(pause, spikes[1] + apart, value, |told| told.opened == spikes && !told.is_open);
+        check(pause, spikes[1] + apart, value, |reported| {
+            reported.opened == spikes && !reported.is_open
+        });
     }
 }
 
@@ -109,7 +111,9 @@ fn separate_spikes_are_separate_incidents() {
 fn a_spike_soon_after_another_is_a_finding_of_the_same_incident() {
     let spikes = [1000 * 60, 1002 * 60];
     let value = |second, noise| 50.0 + noise + step(spikes.contains(&second), 20.0);
-    check(60, DAY, value, |told| told.findings.starts_with(&spikes) && told.opened.len() == 1);
+    check(60, DAY, value, |reported| {
+        reported.findings.starts_with(&spikes) && reported.opened.len() == 1
+    });
 }
 
 #[test]
@@ -117,7 +121,9 @@ fn a_lasting_shift_is_one_incident_that_ends() {
     for pause in [1, 300, HOUR] {
         for shift in [3.0, -8.0, 500.0] {
             let value = |second, noise| 50.0 + noise + step(second >= 1000 * pause, shift);
-            check(pause, 4000 * pause, value, |told| told.opened.len() == 1 && !told.is_open);
+            check(pause, 4000 * pause, value, |reported| {
+                reported.opened.len() == 1 && !reported.is_open
+            });
         }
     }
 }
@@ -126,7 +132,9 @@ fn a_lasting_shift_is_one_incident_that_ends() {
 fn a_shift_of_a_daily_wave_is_one_incident_that_ends() {
     for pause in [600, HOUR] {
         let value = |second, noise| 10.0 * wave(second) + noise + step(second >= 20 * DAY, 30.0);
-        check(pause, 45 * DAY, value, |told| told.opened == [20 * DAY] && !told.is_open);
+        check(pause, 45 * DAY, value, |reported| {
+            reported.opened == [20 * DAY] && !reported.is_open
+        });
     }
 }
 
@@ -134,7 +142,7 @@ fn a_shift_of_a_daily_wave_is_one_incident_that_ends() {
 fn a_value_that_stays_constant_becomes_normal() {
     for deviation in [0.0, 1.0] {
         let value = |second, noise| step(second < DAY, 50.0 + deviation * noise);
-        check(60, 4 * DAY, value, |told| told.opened == [DAY] && !told.is_open);
+        check(60, 4 * DAY, value, |reported| reported.opened == [DAY] && !reported.is_open);
     }
 }
 
@@ -146,8 +154,8 @@ fn a_filling_disk_is_one_incident() {
                 let value = |second: u64, noise| {
                     30.0 + 2.0 * days(second.saturating_sub(start)) + deviation * noise
                 };
-                check(pause, start + 16 * DAY, value, |told| {
-                    told.opened.len() == 1 && told.has("drift") && told.is_open
+                check(pause, start + 16 * DAY, value, |reported| {
+                    reported.opened.len() == 1 && reported.has("drift") && reported.is_open
                 });
             }
         }
@@ -157,13 +165,13 @@ fn a_filling_disk_is_one_incident() {
 #[test]
 fn a_drift_of_a_few_bytes_on_a_large_disk_is_found_and_ends() {
     let value = |second: u64, noise| 5e12 + second.min(3 * DAY) as f64 + 100.0 * noise;
-    check(300, 7 * DAY, value, |told| told.findings == [30 * HOUR] && !told.is_open);
+    check(300, 7 * DAY, value, |reported| reported.findings == [30 * HOUR] && !reported.is_open);
 }
 
 #[test]
 fn a_drift_under_a_daily_wave_is_found() {
     let value = |second, noise| 10.0 * wave(second) + days(second) + noise;
-    check(900, 14 * DAY, value, |told| told.has("drift") && told.opened.len() == 1);
+    check(900, 14 * DAY, value, |reported| reported.has("drift") && reported.opened.len() == 1);
 }
 
 #[test]
@@ -173,14 +181,14 @@ fn a_daily_wave_and_a_random_walk_are_no_drift() {
             pause,
             30 * DAY,
             |second, noise| 20.0 * wave(second) + noise,
-            |told| told.opened.is_empty(),
+            |reported| reported.opened.is_empty(),
         );
         let mut position = 0.0;
         let walk = |_, noise| {
             position += noise;
             position
         };
-        check(pause, 30 * DAY, walk, |told| !told.has("drift"));
+        check(pause, 30 * DAY, walk, |reported| !reported.has("drift"));
     }
 }
 
@@ -188,14 +196,14 @@ fn a_daily_wave_and_a_random_walk_are_no_drift() {
 fn a_disk_that_is_cleaned_regularly_opens_no_incident() {
     for period in [2 * HOUR, 6 * HOUR, DAY] {
         let value = |second, noise| 500.0 + 100.0 * days(second % period) + 0.1 * noise;
-        check(600, 20 * DAY, value, |told| told.opened.is_empty());
+        check(600, 20 * DAY, value, |reported| reported.opened.is_empty());
     }
 }
 
 #[test]
 fn the_daily_start_of_work_becomes_normal() {
     let value = |second, noise| 20.0 + noise + step(is_work(second % DAY), 60.0);
-    check(60, 13 * DAY, value, |told| told.opened.iter().all(|&second| second < 3 * DAY));
+    check(60, 13 * DAY, value, |reported| reported.opened.iter().all(|&second| second < 3 * DAY));
 }
 
 #[test]
@@ -209,8 +217,10 @@ fn a_stuck_sensor_is_one_incident_each_time() {
                 50.0 + noise
             }
         };
-        check(pause, 3500 * pause, value, |told| {
-            told.opened == [1012 * pause, 2519 * pause] && told.has("stuck") && !told.is_open
+        check(pause, 3500 * pause, value, |reported| {
+            reported.opened == [1012 * pause, 2519 * pause]
+                && reported.has("stuck")
+                && !reported.is_open
         });
     }
 }
@@ -218,10 +228,15 @@ fn a_stuck_sensor_is_one_incident_each_time() {
 #[test]
 fn a_series_that_is_often_constant_is_not_stuck() {
     for deviation in [0.0, 0.3, 0.6, 2.0] {
-        check(60, 2 * DAY, |_, noise| (deviation * noise).round(), |told| !told.has("stuck"));
+        check(
+            60,
+            2 * DAY,
+            |_, noise| (deviation * noise).round(),
+            |reported| !reported.has("stuck"),
+        );
     }
     let idle_at_night = |second, noise| step(second % DAY > 8 * HOUR, 50.0 + noise);
-    check(300, 10 * DAY, idle_at_night, |told| !told.has("stuck"));
+    check(300, 10 * DAY, idle_at_night, |reported| !reported.has("stuck"));
 }
 
 #[test]
@@ -235,8 +250,9 @@ fn weekends_become_normal_and_a_value_of_the_wrong_day_is_a_finding() {
         let value = |second, noise| {
             20.0 + deviation * noise + step(is_work(second + zone) != odd.contains(&second), 60.0)
         };
-        check(pause, 31 * DAY, value, |told| {
-            told.opened.iter().filter(|&&second| second >= 14 * DAY).eq(&odd) && told.has("week")
+        check(pause, 31 * DAY, value, |reported| {
+            reported.opened.iter().filter(|&&second| second >= 14 * DAY).eq(&odd)
+                && reported.has("week")
         });
     }
 }
@@ -246,8 +262,9 @@ fn a_shift_of_a_weekly_rhythm_is_one_incident_that_ends() {
     for pause in [900, HOUR] {
         let value =
             |second, noise| noise + step(is_work(second), 60.0) + step(second >= 23 * DAY, 50.0);
-        check(pause, 60 * DAY, value, |told| {
-            told.opened.iter().filter(|&&second| second >= 14 * DAY).count() == 1 && !told.is_open
+        check(pause, 60 * DAY, value, |reported| {
+            reported.opened.iter().filter(|&&second| second >= 14 * DAY).count() == 1
+                && !reported.is_open
         });
     }
 }

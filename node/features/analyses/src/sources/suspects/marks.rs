@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::sources::event::Stage;
 
+/// The lengths of the two windows.
+pub(super) const SHORT_S: u64 = 300;
+pub(super) const LONG_S: u64 = 3_600;
+
 /// The kind of a mark. Its number is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sign {
@@ -52,9 +56,10 @@ pub(super) struct Suspect {
 }
 
 impl Suspect {
-    /// Keeps the latest `most` failures. One that is dropped within a burst adds its count to the next.
-    pub(super) fn add_failure(&mut self, mark: Mark, most: u64, burst_s: u64) {
-        let dropped = self.add(mark, most).filter(|dropped| dropped.at_s + burst_s >= mark.at_s);
+    /// Keeps `most` failures. One that is dropped within a burst adds its count to the next.
+    pub(super) fn add_failure(&mut self, mark: Mark, most: u64) {
+        let dropped =
+            self.add(mark, most).filter(|dropped| dropped.at_s.abs_diff(mark.at_s) <= SHORT_S);
         if let Some(dropped) = dropped
             && let Some(next) = self.marks.iter_mut().find(|next| next.sign == mark.sign)
         {
@@ -62,18 +67,40 @@ impl Suspect {
         }
     }
 
-    /// Keeps the latest `most` different keys.
+    /// Keeps `most` different keys.
     pub(super) fn add_distinct(&mut self, mark: Mark, most: u64) {
         self.marks.retain(|known| known.sign != mark.sign || known.key != mark.key);
         self.add(mark, most);
     }
 
-    /// The count of the latest window that includes `at_s`. It ends after that time if lines arrive out of order.
-    pub(super) fn count(&self, sign: Sign, at_s: u64, within_s: u64) -> u64 {
-        let near =
-            || self.marks.iter().filter(|mark| mark.sign == sign && mark.at_s <= at_s + within_s);
-        let end_s = near().next_back().map_or(at_s, |last| last.at_s.max(at_s));
-        near().filter(|mark| mark.at_s + within_s >= end_s).map(|mark| u64::from(mark.times)).sum()
+    /// The end of the latest window that includes `at_s`. It is after that time if lines arrive out of order.
+    pub(super) fn window_end_s(&self, sign: Sign, at_s: u64, within_s: u64) -> u64 {
+        let last =
+            self.marks.iter().rfind(|mark| mark.sign == sign && mark.at_s <= at_s + within_s);
+        last.map_or(at_s, |last| last.at_s.max(at_s))
+    }
+
+    pub(super) fn count(&self, sign: Sign, end_s: u64, within_s: u64) -> u64 {
+        let window = end_s.saturating_sub(within_s)..=end_s;
+        self.marks
+            .iter()
+            .filter(|mark| mark.sign == sign && window.contains(&mark.at_s))
+            .map(|mark| u64::from(mark.times))
+            .sum()
+    }
+
+    /// Saves room: failures count from the time of an earlier one nearby, so they leave their windows a little sooner.
+    pub(super) fn condense(&mut self) {
+        for mark in std::mem::take(&mut self.marks) {
+            let near = self
+                .marks
+                .iter_mut()
+                .rfind(|known| known.sign == mark.sign && known.at_s + SHORT_S / 2 >= mark.at_s);
+            match near.filter(|_| Sign::FAILURES.contains(&mark.sign)) {
+                Some(near) => near.times = near.times.saturating_add(mark.times),
+                None => self.marks.push(mark),
+            }
+        }
     }
 
     pub(super) fn last_s(&self) -> u64 {
@@ -94,14 +121,17 @@ impl Suspect {
         self.marks.iter().map(of_mark).sum::<usize>() + if address.is_ipv4() { 34 } else { 58 }
     }
 
-    /// Returns the mark that has made room.
+    /// Returns the mark that has made room. Later marks and those of other signs stay, because they may come from
+    /// another log.
     fn add(&mut self, mark: Mark, most: u64) -> Option<Mark> {
+        self.marks.retain(|known| known.sign != mark.sign || known.at_s + LONG_S >= mark.at_s);
         self.marks.insert(self.marks.partition_point(|known| known.at_s <= mark.at_s), mark);
-        let surplus = (0..self.marks.len())
-            .rev()
-            .filter(|&at| self.marks[at].sign == mark.sign)
-            .nth(most as usize)?;
-        Some(self.marks.remove(surplus))
+        let alike = || (0..self.marks.len()).rev().filter(|&at| self.marks[at].sign == mark.sign);
+        if alike().count() as u64 <= most {
+            return None;
+        }
+        let farthest = alike().max_by_key(|&at| self.marks[at].at_s.abs_diff(mark.at_s))?;
+        Some(self.marks.remove(farthest))
     }
 }
 

@@ -146,3 +146,21 @@ fn full_windows_fit_their_record() {
         );
     }
 }
+
+#[test]
+fn lines_of_another_time_neither_erase_nor_add_to_a_window() {
+    let missing = |step: u64| (step, Event { missing_path: Some(step.to_string()), ..from(0) });
+    let found = check((0..20).flat_map(|step| guesses([9000 + step]).chain([missing(step)])));
+    assert_eq!(found[10..], ["9019 failed_logins 20", "19 path_scan 20"]);
+    assert_eq!(check(guesses((9000..9020).chain(0..10))).last().unwrap(), "9 failed_logins 10");
+    let found = check(guesses(900..910).chain([(0, success("root")), (910, success("root"))]));
+    assert_eq!(found[1..], ["910 login_after_failures 10"]);
+}
+
+#[test]
+fn four_hundred_guessers_are_all_remembered() {
+    let failures = (0..10).flat_map(|second| {
+        (0..400).map(move |host| (second, Event { user: None, ..failure(host, "") }))
+    });
+    assert_eq!(check(failures).len(), 400);
+}
