@@ -55,7 +55,7 @@ fn has_time(line: &str) -> bool {
                 b'-',
                 b'0'..=b'3',
                 _,
-                b',' | b';' | b'"' | b'\t'
+                b',' | b';' | b'"' | b'\t' | b' ' | b'T'
             ]
         )
     };
@@ -97,6 +97,7 @@ mod tests {
             r#"{"ts": 1700000000.5}"#,
             "1700000000,4",
             "2026-03-02,4",
+            "2026-03-02 10:00,4",
         ] {
             assert_eq!(id(start), id(&format!("{start}\nmore")), "{start}");
         }

@@ -116,9 +116,13 @@ impl Report {
         self.output.items(&incidents, incident::COLUMNS)
     }
 
+    pub(super) fn has_only_omissions(&self) -> bool {
+        self.totals.analyzed + self.totals.repeated == 0 && !self.totals.ignored.is_empty()
+    }
+
     pub(super) fn warn_of_unknown_format(&self) {
-        let Totals { analyzed, repeated, formats, ignored, .. } = &self.totals;
-        let has_lines = *analyzed > 0 || (*repeated == 0 && !ignored.is_empty());
+        let Totals { analyzed, formats, .. } = &self.totals;
+        let has_lines = *analyzed > 0 || self.has_only_omissions();
         if has_lines && formats.keys().all(|format| format == "text") {
             self.output
                 .note("warning: no line was recognised; check --type and the format of the log");

@@ -33,7 +33,7 @@ impl Rows {
                 if matches!(self, Self::Log) { log_line(line) } else { Value::from("") }
             }
             Self::Log => log_line(line),
-            Self::Table { delimiter, columns } => row(columns, &cells(line, *delimiter)),
+            Self::Table { delimiter, columns } => row(columns, line, *delimiter),
         }
     }
 }
@@ -56,20 +56,38 @@ fn table(header: &str) -> Option<Rows> {
     }
     let time = columns.iter().position(|name| TIME_COLUMNS.contains(&name.to_lowercase().as_str()));
     if let Some(time) = time {
+        if columns[time].eq_ignore_ascii_case("date")
+            && let Some(next) =
+                columns.get_mut(time + 1).filter(|next| next.eq_ignore_ascii_case("time"))
+        {
+            *next = "at".to_owned();
+        }
         columns[time] = "at".to_owned();
     }
     Some(Rows::Table { delimiter, columns })
 }
 
-fn row(columns: &[String], cells: &csv::StringRecord) -> Value {
+fn row(columns: &[String], line: &str, delimiter: u8) -> Value {
     let mut object = Map::new();
-    for (name, cell) in columns.iter().zip(cells) {
-        if !name.is_empty() && !cell.is_empty() {
-            let value = cell.parse::<Number>().map_or_else(|_| Value::from(cell), Value::Number);
-            object.insert(name.clone(), value);
+    for (name, cell) in columns.iter().zip(&cells(line, delimiter)) {
+        if name == "at"
+            && let Some(Value::String(date)) = object.get_mut(name)
+        {
+            date.extend([" ", cell]);
+        } else if !name.is_empty() && !cell.is_empty() {
+            object.insert(
+                name.clone(),
+                number(cell, delimiter).map_or_else(|| Value::from(cell), Value::Number),
+            );
         }
     }
     Value::Object(object)
+}
+
+/// Spreadsheets separate by semicolons where the comma is the decimal sign.
+fn number(cell: &str, delimiter: u8) -> Option<Number> {
+    let digits = cell.trim_end_matches(['%', ' ']);
+    if delimiter == b';' { digits.replace(',', ".").parse().ok() } else { digits.parse().ok() }
 }
 
 fn cells(line: &str, delimiter: u8) -> csv::StringRecord {
@@ -92,6 +110,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_spreadsheet_keeps_its_times_and_numbers() {
+        let mut rows = Rows::new("anomaly");
+        rows.value("Date;Time;disk");
+        assert_eq!(
+            rows.value("2026-03-02;10:00;45,5 %"),
+            json!({"at": "2026-03-02 10:00", "disk": 45.5})
+        );
+    }
 
     #[test]
     fn a_header_names_the_cells_of_later_rows() {

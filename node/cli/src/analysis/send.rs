@@ -68,6 +68,9 @@ pub(super) async fn run(args: SendArgs, client: Client, output: Output) -> Resul
     if !follow && (sent.is_ok() || sender.report.totals.analyzed > 0) {
         sender.report.print()?;
     }
+    if sent.is_ok() && sender.report.has_only_omissions() {
+        return Err(crate::input::failure(&files[0], "no line could be analysed"));
+    }
     sent
 }
 
