@@ -21,6 +21,8 @@ const POINTS_MAX: usize = 80;
 const NUMBER_WEIGHT_MAX: f64 = 0.9;
 /// An expected anomaly may come back larger by this share.
 const EXPECTED_MARGIN: f64 = 0.25;
+/// It may also last twice as long, and so many values more.
+const EXPECTED_EXTRA_VALUES: u64 = 5;
 
 /// A finding as an incident takes it.
 #[derive(Debug)]
@@ -36,7 +38,8 @@ pub(crate) struct Finding<'a> {
 #[derive(Debug)]
 enum Evidence<'a> {
     Line(&'a str),
-    Number(&'a Indicator),
+    /// With the time of the value before.
+    Number(&'a Indicator, Option<Time>),
     None,
 }
 
@@ -57,14 +60,14 @@ impl<'a> Finding<'a> {
         }
     }
 
-    pub(crate) fn of_anomaly(indicator: &'a Indicator, at: Time) -> Self {
+    pub(crate) fn of_anomaly(indicator: &'a Indicator, at: Time, before: Option<Time>) -> Self {
         Self {
             kind: IncidentType::Anomaly,
             subject: &indicator.name,
             at,
             weight: weight_of(indicator),
             reasons: vec![&indicator.basis],
-            evidence: Evidence::Number(indicator),
+            evidence: Evidence::Number(indicator, before),
         }
     }
 
@@ -104,6 +107,16 @@ pub(crate) struct StoredIncident {
     points: Vec<Point>,
     /// The lowest and the highest of the unusual values and of those that were expected instead.
     range: Option<[f64; 2]>,
+    streak: Streak,
+}
+
+/// Unusual values in a row.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Streak {
+    length: u64,
+    /// Of those that began before the incident was expected.
+    longest: u64,
+    began_as_expected: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -204,6 +217,7 @@ impl StoredIncident {
             lines: Vec::new(),
             points: Vec::new(),
             range: None,
+            streak: Streak::default(),
         };
         before.iter().for_each(|&(at, value)| incident.add_point(at, value, None));
         incident.add(finding);
@@ -228,15 +242,26 @@ impl StoredIncident {
 
     /// Whether a finding about its subject shows nothing that the incident has not had.
     pub(crate) fn covers(&self, finding: &Finding<'_>) -> bool {
-        if let Evidence::Number(Indicator { value, basis, .. }) = finding.evidence
+        if let Evidence::Number(Indicator { value, basis, .. }, before) = finding.evidence
             && !is_pattern(basis)
         {
-            return self.range.is_some_and(|[low, high]| {
-                let margin = (high - low) * EXPECTED_MARGIN;
-                (low - margin..=high + margin).contains(value)
-            });
+            let lasts_longer = before == Some(self.last_at)
+                && self.streak.length > 2 * self.streak.longest + EXPECTED_EXTRA_VALUES;
+            return self.is_in_range(*value, EXPECTED_MARGIN) && !lasts_longer;
         }
         finding.reasons.iter().all(|reason| self.has_reason(reason))
+    }
+
+    /// Whether a threat has a new reason of more weight, or a number is twice as far off as when it was acknowledged.
+    pub(crate) fn is_escalated_by(&self, finding: &Finding<'_>) -> bool {
+        match finding.evidence {
+            Evidence::Line(_) => !self.covers(finding) && finding.weight > self.score,
+            Evidence::Number(indicator, _) => {
+                self.status == IncidentStatus::Acknowledged
+                    && !self.is_in_range(indicator.value, 1.0)
+            }
+            Evidence::None => false,
+        }
     }
 
     /// Whether the latest value of its number was a finding.
@@ -246,6 +271,7 @@ impl StoredIncident {
 
     pub(crate) fn add(&mut self, finding: &Finding<'_>) {
         let known = self.reasons.len();
+        let last_at = self.last_at;
         for &reason in &finding.reasons {
             if !self.has_reason(reason) {
                 self.reasons.push(reason.to_owned());
@@ -261,7 +287,15 @@ impl StoredIncident {
                 text: excerpt(text),
                 is_first: self.reasons.len() > known,
             }),
-            Evidence::Number(indicator) => {
+            Evidence::Number(indicator, before) => {
+                if before != Some(last_at) {
+                    self.streak = Streak {
+                        length: 0,
+                        began_as_expected: self.status == IncidentStatus::Expected,
+                        ..self.streak
+                    };
+                }
+                self.streak.extend();
                 self.widen(indicator);
                 self.add_point(finding.at, indicator.value, Some(indicator));
             }
@@ -294,16 +328,32 @@ impl StoredIncident {
         self.lines.push(line);
     }
 
-    /// An expected range stays as the person has seen it. Otherwise it could grow without end.
+    /// The range stays as a person has seen it. Otherwise it could grow without end.
     fn widen(&mut self, &Indicator { value, expected, .. }: &Indicator) {
-        if self.status != IncidentStatus::Expected {
+        if self.status == IncidentStatus::Open {
             let [low, high] = self.range.unwrap_or([expected; 2]);
             self.range = Some([low.min(value).min(expected), high.max(value).max(expected)]);
         }
     }
 
+    fn is_in_range(&self, value: f64, margin_share: f64) -> bool {
+        self.range.is_some_and(|[low, high]| {
+            let margin = (high - low) * margin_share;
+            (low - margin..=high + margin).contains(&value)
+        })
+    }
+
     fn has_reason(&self, reason: &str) -> bool {
         self.reasons.iter().any(|known| known == reason)
+    }
+}
+
+impl Streak {
+    fn extend(&mut self) {
+        self.length += 1;
+        if !self.began_as_expected {
+            self.longest = self.longest.max(self.length);
+        }
     }
 }
 

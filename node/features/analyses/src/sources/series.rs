@@ -37,6 +37,9 @@ const ONSET_FLOOR: f64 = 1.3;
 const JUMP_SAMPLES_MIN: u16 = 300;
 /// Reach of the band of jumps. It is wide, because it adds to the false findings of the others.
 const JUMP_DEVIATIONS: f64 = 8.0;
+/// A glitch is this many times the size of the values before it.
+const GLITCH_FACTOR: f64 = 20.0;
+const GLITCH_SAMPLES_MIN: u16 = 5;
 
 /// The baseline of one number of a source.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -60,11 +63,14 @@ struct Patterns {
     drift: Drift,
     repeats: Repeats,
     disturbance: Option<Disturbance>,
+    /// A second such value belongs to the series.
+    had_glitch: bool,
 }
 
 impl Series {
     /// Returns the comparison in which the value is most unusual, or `None` while the series learns.
     pub(super) fn observe(&mut self, name: &str, value: f64, at: Time) -> Option<Indicator> {
+        let value = if self.is_early_glitch(value, at) { self.overall.mean } else { value };
         let worst = self.compare_and_learn(value, at);
         let weight = worst.map_or(0.0, |(_, compared)| rounded(compared.weight()));
         self.history.add(at);
@@ -111,21 +117,36 @@ impl Series {
         }
     }
 
+    /// While a series learns, no band clips its values, and a single wrong reading would blind it for months.
+    fn is_early_glitch(&mut self, value: f64, at: Time) -> bool {
+        let Band { samples, mean, variance, .. } = self.overall;
+        let is_far =
+            variance > 0.0 && (value - mean).abs() > GLITCH_FACTOR * (mean.abs() + variance.sqrt());
+        is_far
+            && samples >= GLITCH_SAMPLES_MIN
+            && !self.history.is_enough(at)
+            && !std::mem::replace(&mut self.patterns.had_glitch, true)
+    }
+
     fn compare_and_learn(&mut self, value: f64, at: Time) -> Option<(Basis, Comparison)> {
         let bands = self.observe_bands(value, at);
         let Patterns { week, drift, repeats, .. } = &mut self.patterns;
         let weekly = week.compare(value, at);
         let mut drifted = None;
         let mut stuck = None;
+        let mut departed = None;
         // A late or resent value says nothing about the course.
         if at > self.history.last {
             week.learn(value, at);
             drifted = drift.observe(value, at, week);
 
-            stuck = repeats.observe(value, self.overall.mean);
+            let hour = (at.0 / HOUR_MS) as u16;
+            departed = repeats.departure(value, hour);
+            stuck = repeats.observe(value, self.overall.mean, hour);
         }
         let is_usual_for_week = weekly.is_some_and(|weekly| !weekly.is_outside());
-        let bands = bands.into_iter().filter(|_| !is_usual_for_week);
+        let bands =
+            bands.into_iter().chain([(Basis::Overall, departed)]).filter(|_| !is_usual_for_week);
         let all =
             bands.chain([(Basis::Week, weekly), (Basis::Drift, drifted), (Basis::Stuck, stuck)]);
         let all = all.filter_map(|(basis, compared)| Some((basis, compared?)));

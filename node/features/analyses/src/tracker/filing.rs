@@ -117,7 +117,8 @@ impl<R: Records> Tracker<R> {
         let now = self.now;
         let mut report = None;
         if let Some(indicator) = compared.filter(|it| it.weight >= FINDING) {
-            report = Some(self.report(Finding::of_anomaly(indicator, at)).await?);
+            let before = self.windows.values(&reading.name).last().map(|&(at, _)| at);
+            report = Some(self.report(Finding::of_anomaly(indicator, at, before)).await?);
         } else if let Some(id) = self.monitor.current(IncidentType::Anomaly, &reading.name)
             && let Some(incident) = self.incident(&id).await?
         {
@@ -159,6 +160,12 @@ impl<R: Records> Tracker<R> {
     }
 
     async fn add_to_expected(&mut self, finding: &Finding<'_>) -> Result<Option<Report>, R::Error> {
+        // A number that has left its expectation stays with the incident that says so.
+        if finding.kind == IncidentType::Anomaly
+            && self.monitor.current(finding.kind, finding.subject).is_some()
+        {
+            return Ok(None);
+        }
         let expected = self
             .monitor
             .about(finding.kind, finding.subject)
@@ -187,16 +194,18 @@ impl<R: Records> Tracker<R> {
         } else {
             incident.is_ongoing()
         };
-        let is_graver = is_threat && !is_known && finding.weight > incident.score;
+        let is_graver = incident.is_escalated_by(finding);
+        if is_graver {
+            incident.status = IncidentStatus::Open;
+        }
         incident.add(finding);
         let entry = Entry::of(incident, log, now);
         if is_graver {
-            incident.status = IncidentStatus::Open;
             let summary = incident.summary();
             self.events.push((INCIDENT_ESCALATED, summary));
         }
         self.monitor.put(entry);
-        Ok(Some(Report { id, is_news: !is_repeated }))
+        Ok(Some(Report { id, is_news: is_graver || !is_repeated }))
     }
 
     /// An address has several open incidents while logs of different times are sent.

@@ -287,3 +287,28 @@ fn an_old_log_leaves_the_present_incident_of_its_address_open() {
         [(time(MONTH), IncidentStatus::Open, 0.95), (time(0), IncidentStatus::Closed, 0.7)]
     );
 }
+
+#[test]
+fn an_expected_spike_does_not_hide_a_lasting_shift() {
+    let mut shard = Shard::default();
+    shard.send(Kind::Anomaly, cpu(0..300, 20.0).chain(cpu(300..301, 50.0)));
+    shard.decide(IncidentStatus::Expected);
+    shard.send(Kind::Anomaly, cpu(301..900, 20.0).chain(cpu(900..950, 50.0)));
+    assert_eq!(shard.take_events(), "opened cpu, expected cpu, opened cpu");
+}
+
+#[test]
+fn a_shift_that_a_person_has_seen_is_quiet_until_it_doubles() {
+    for (status, event) in
+        [(IncidentStatus::Acknowledged, "escalated cpu"), (IncidentStatus::Expected, "opened cpu")]
+    {
+        let mut shard = Shard::default();
+        shard.send(Kind::Anomaly, cpu(0..300, 20.0).chain(cpu(300..302, 40.0)));
+        shard.decide(status);
+        shard.take_events();
+        shard.send(Kind::Anomaly, cpu(302..330, 40.0));
+        assert_eq!(shard.take_events(), "");
+        shard.send(Kind::Anomaly, cpu(330..340, 90.0));
+        assert_eq!(shard.take_events(), event);
+    }
+}

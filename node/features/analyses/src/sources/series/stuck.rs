@@ -1,4 +1,5 @@
-//! Finds a sensor that repeats one value although its values usually vary.
+//! Finds a sensor that repeats one value although its values usually vary, and the end of a value that was constant
+//! for days.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,11 @@ const USUAL_REPEATS_MAX: f32 = 1.0;
 /// After this many repeats the value is the new baseline, as it is for the bands.
 const REPEATS_LEARNED: u16 = 2000;
 
+/// Hours that outlast a weekend. An outage or a rest that returns only after them is news again.
+const RARE_HOURS: u16 = 80;
+/// Share by which a constant value must change. A smaller step may be the rounding of a slow change.
+const DEPARTURE: f64 = 0.25;
+
 /// The runs of equal values in a series.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Repeats {
@@ -28,13 +34,28 @@ pub(super) struct Repeats {
     /// The value of the last long run. A series may rest there again, as at zero every night.
     rest_value: f32,
     rest_repeats: f32,
+    /// The hours, which wrap around, in which this run began and the last long one ended.
+    began_hour: u16,
+    rest_hour: u16,
 }
 
 impl Repeats {
+    /// The bands of a constant series have no scale, so they would take its first outage for its usual range.
+    pub(super) fn departure(&self, value: f64, hour: u16) -> Option<Comparison> {
+        let was_constant = f32::from(self.repeats) >= REPEATS_MIN
+            && hour.wrapping_sub(self.began_hour) >= RARE_HOURS
+            && !self.is_stuck();
+        (was_constant && (value - self.value).abs() > DEPARTURE * self.value.abs())
+            .then(|| Comparison::finding(self.value))
+    }
+
     /// Returns a finding once for each run that is too long.
-    pub(super) fn observe(&mut self, value: f64, mean: f64) -> Option<Comparison> {
+    pub(super) fn observe(&mut self, value: f64, mean: f64, hour: u16) -> Option<Comparison> {
+        if self.repeats == 0 {
+            self.began_hour = hour;
+        }
         if value != self.value {
-            self.learn_run();
+            self.learn_run(hour);
             self.value = value;
             self.repeats = 0;
             return None;
@@ -50,15 +71,20 @@ impl Repeats {
         varies && f32::from(self.repeats) >= limit && self.repeats < REPEATS_LEARNED
     }
 
-    fn learn_run(&mut self) {
+    fn learn_run(&mut self, hour: u16) {
         let mut repeats = f32::from(self.repeats);
         if repeats >= REPEATS_MIN {
             self.rest_repeats = repeats.max(self.usual_rest());
             self.rest_value = self.value as f32;
+            self.rest_hour = hour;
         }
         // One fault must not hide the next.
         if self.changes >= CHANGES_MIN {
-            repeats = repeats.min(self.limit() / 2.0);
+            repeats = if repeats > 2.0 * self.limit() {
+                self.longest
+            } else {
+                repeats.min(self.limit() / 2.0)
+            };
         }
         self.changes = self.changes.saturating_add(1);
         self.usual += (repeats - self.usual) / f32::from(self.changes);
@@ -70,6 +96,8 @@ impl Repeats {
     }
 
     fn usual_rest(&self) -> f32 {
-        if self.value as f32 == self.rest_value { self.rest_repeats } else { 0.0 }
+        let is_regular =
+            self.value == 0.0 || self.began_hour.wrapping_sub(self.rest_hour) < RARE_HOURS;
+        if self.value as f32 == self.rest_value && is_regular { self.rest_repeats } else { 0.0 }
     }
 }

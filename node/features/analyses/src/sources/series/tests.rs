@@ -283,3 +283,21 @@ fn late_and_resent_values_open_no_incident() {
         assert!(!series.is_disturbed());
     }
 }
+
+#[test]
+fn a_fault_that_returns_after_days_is_reported_each_time() {
+    let is_faulty =
+        |second: u64, hours| (4 * DAY..4 * DAY + hours * HOUR).contains(&(second % (5 * DAY)));
+    let each_time = |reported: &Reported| reported.opened.len() == 6;
+    check(900, 30 * DAY, |second, _| step(!is_faulty(second, 2), 1.0), each_time);
+    check(900, 30 * DAY, |second, _| step(is_faulty(second, 2), 50.0), each_time);
+    check(900, 30 * DAY, |second, noise| 21.0 + step(!is_faulty(second, 20), noise), each_time);
+}
+
+#[test]
+fn a_glitch_during_the_learning_hides_no_later_spike() {
+    let value = |second, noise| {
+        50.0 + noise + step(second == 5 * HOUR, 65_000.0) + step(second == 2 * DAY, 45.0)
+    };
+    check(900, 3 * DAY, value, |reported| reported.opened == [2 * DAY]);
+}

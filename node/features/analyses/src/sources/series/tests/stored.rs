@@ -51,7 +51,7 @@ fn storing_a_series_changes_no_result_at_any_scale() {
 #[test]
 fn the_longest_series_fits_its_share_of_a_record() {
     /// Base64 of the bytes that the counters of `Patterns` take more at their maximum.
-    const COUNTERS_BYTES: usize = 20;
+    const COUNTERS_BYTES: usize = 23;
     let mut full = Series::default();
     for second in (0..20 * DAY).step_by(HOUR as usize) {
         full.observe("x", step(is_work(second), 60.0), time(second));
@@ -62,5 +62,7 @@ fn the_longest_series_fits_its_share_of_a_record() {
     let old = released(u64::MAX, -f64::MIN_POSITIVE, &band);
     let longest = Series { patterns: full.patterns, ..serde_json::from_str(&old).unwrap() };
     let bytes = serde_json::to_vec(&longest).unwrap().len() + COUNTERS_BYTES;
-    assert!(bytes <= 2950, "{bytes}");
+    // The rest of a source takes up to 3,650 bytes, and the name of a series 132.
+    let share = (protocol::records::RECORD_BYTES_MAX - 3650) / crate::sources::SERIES_MAX - 132;
+    assert!(bytes <= share, "{bytes}");
 }
