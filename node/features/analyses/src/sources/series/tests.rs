@@ -218,7 +218,7 @@ fn a_stuck_sensor_is_one_incident_each_time() {
             }
         };
         check(pause, 3500 * pause, value, |reported| {
-            reported.opened == [1012 * pause, 2519 * pause]
+            reported.opened == [1012 * pause, 2512 * pause]
                 && reported.has("stuck")
                 && !reported.is_open
         });
