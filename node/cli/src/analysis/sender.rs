@@ -127,7 +127,10 @@ impl Sender {
                     rest = &rest[size..];
                     self.report.add(file, result).map_err(SendError::Print)?;
                 }
-                Err(error) if error.status() == Some(413) && size > 1 => size /= 2,
+                // Fewer lines may also fit the rest of a quota.
+                Err(error) if matches!(error.status(), Some(402 | 413 | 429)) && size > 1 => {
+                    size /= 2
+                }
                 Err(error) => return Err(error.into()),
             }
         }

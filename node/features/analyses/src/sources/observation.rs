@@ -126,14 +126,13 @@ impl Observation {
 pub struct LineReader {
     kind: Kind,
     clock: Clock,
-    previous: Option<Time>,
 }
 
 impl LineReader {
     /// Times without an offset are in `zone`.
     #[must_use]
     pub fn new(kind: Kind, zone: TimeZone, now: Time) -> Self {
-        Self { kind, clock: Clock::new(zone, now), previous: None }
+        Self { kind, clock: Clock::new(zone, now) }
     }
 
     /// Reads a line of text, or one that is a JSON object. Only lines for anomalies can fail.
@@ -150,8 +149,8 @@ impl LineReader {
         lines::read(&mut draft, judged, "");
         let mut observation = draft.finish(line.into_owned());
         if observation.has_time {
-            self.previous = Some(observation.at);
-        } else if let Some(previous) = self.previous {
+            self.clock.previous = Some(observation.at);
+        } else if let Some(previous) = self.clock.previous {
             observation.at = previous;
             observation.has_time = true;
         }
@@ -166,13 +165,13 @@ impl LineReader {
         let observation =
             Observation::of_fields(self.kind, fields, &self.clock).map_err(|_| NO_NUMBER)?;
         if observation.has_time {
-            self.previous = Some(observation.at);
+            self.clock.previous = Some(observation.at);
         }
         Ok(observation)
     }
 
     /// Sets the time of the line before the next one.
     pub(crate) fn continue_from(&mut self, at: Time) {
-        self.previous = Some(at);
+        self.clock.previous = Some(at);
     }
 }

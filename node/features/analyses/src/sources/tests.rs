@@ -222,3 +222,30 @@ fn values_without_times_can_be_stuck() {
         .map(|step| observe(&mut source, Kind::Anomaly, 0, &json!({"x": noise(step.min(150))})));
     assert!(found.any(|it| it.indicators.iter().any(|it| it.basis == "stuck")));
 }
+
+#[test]
+fn the_end_of_summer_time_keeps_the_order_of_a_log() {
+    let mut reader = LineReader::new(
+        Kind::Threat,
+        jiff::tz::TimeZone::get("Europe/Berlin").unwrap(),
+        Time::of_day(20_100),
+    );
+    let times = ["02:30", "02:59", "02:58", "02:00", "02:30", "03:00"].map(|time| {
+        reader.read(&format!("Oct 27 {time}:00 gate cron[1]: up")).unwrap().at.to_string()[11..16]
+            .to_owned()
+    });
+    assert_eq!(times, ["00:30", "00:59", "00:58", "01:00", "01:30", "02:00"]);
+}
+
+#[test]
+fn a_blocked_reply_of_dns_calls_no_port() {
+    let mut reader = LineReader::new(Kind::Threat, jiff::tz::TimeZone::UTC, Time::of_day(20_100));
+    let ports = [53, 5300].map(|from| {
+        reader
+            .read(&format!("IN=eth0 SRC=192.0.2.1 PROTO=UDP SPT={from} DPT=9"))
+            .unwrap()
+            .event
+            .port
+    });
+    assert_eq!(ports, [None, Some(9)]);
+}

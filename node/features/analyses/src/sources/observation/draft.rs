@@ -93,7 +93,7 @@ impl<'a> Draft<'a> {
             Some(Stamp::Local(at) | Stamp::Exact(at)) => at.min(now),
             None => now,
         };
-        if at > now.plus_ms(SKEW_MS) {
+        if matches!(self.time, Some(Stamp::Local(given)) if given > now.plus_ms(SKEW_MS)) {
             self.ignore("at", "is in the future and has no offset; name the log's time_zone");
         }
         Observation {

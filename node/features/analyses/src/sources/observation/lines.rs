@@ -92,7 +92,9 @@ fn firewall(draft: &mut Draft<'_>, message: &str, program: &str) -> Option<Forma
     draft.event.address = Some(addresses::parse(word_after(message, " SRC=")?)?);
     // Late replies and the host's own packets go to many ports, and would look like a scan.
     let is_call =
-        !["IN= ", " ACK ", " RST ", " PROTO=ICMP"].iter().any(|mark| message.contains(mark));
+        !["IN= ", " ACK ", " RST ", " PROTO=ICMP", "UDP SPT=53 ", "UDP SPT=123 ", "UDP SPT=443 "]
+            .iter()
+            .any(|mark| message.contains(mark));
     draft.event.port =
         word_after(message, " DPT=").filter(|_| is_call).and_then(|port| port.parse().ok());
     draft.add_text(Place::Message, message);

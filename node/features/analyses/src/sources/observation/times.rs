@@ -14,6 +14,8 @@ const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 /// The years 2000 to 2099. The range is narrow enough to tell the unit of a number.
 const EPOCH_MS: std::ops::Range<f64> = 946_684_800e3..4_102_444_800e3;
+/// Lines may be out of order by so much.
+const DISORDER_MS: u64 = 600_000;
 const LEAP_YEARS_APART_MAX: i16 = 8;
 
 /// A time that the data gives.
@@ -28,6 +30,8 @@ pub(super) enum Stamp {
 #[derive(Debug)]
 pub(super) struct Clock {
     pub(super) now: Time,
+    /// The time of the line before.
+    pub(super) previous: Option<Time>,
     zone: TimeZone,
     year_of_tomorrow: i16,
 }
@@ -36,7 +40,7 @@ impl Clock {
     pub(super) fn new(zone: TimeZone, now: Time) -> Self {
         let tomorrow = Timestamp::from_millisecond(now.plus_ms(DAY_MS).0.cast_signed());
         let year_of_tomorrow = zone.to_datetime(tomorrow.unwrap_or_default()).year();
-        Self { now, zone, year_of_tomorrow }
+        Self { now, previous: None, zone, year_of_tomorrow }
     }
 
     pub(super) fn of_value(&self, value: &Value) -> Option<Stamp> {
@@ -123,8 +127,13 @@ impl Clock {
         time(offset.to_timestamp(civil).ok()?).map(Stamp::Exact)
     }
 
+    /// The end of summer time repeats an hour, and only the order of the lines tells which one is meant.
     fn local(&self, civil: DateTime) -> Option<Time> {
-        time(self.zone.to_timestamp(civil).ok()?)
+        let first = time(self.zone.to_timestamp(civil).ok()?)?;
+        if self.previous.is_none_or(|previous| previous.ms_since(first) <= DISORDER_MS) {
+            return Some(first);
+        }
+        time(self.zone.to_ambiguous_timestamp(civil).later().ok()?)
     }
 }
 
