@@ -51,6 +51,9 @@ pub struct Carried {
     pub title: Option<String>,
     pub file: Option<String>,
     pub stages: Vec<Stage>,
+    /// When its page was fetched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_at: Option<protocol::Time>,
 }
 
 impl Document {

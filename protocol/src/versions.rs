@@ -109,6 +109,8 @@ impl ProtocolRange {
     pub const TEAMS: u16 = 17;
     /// First version with incidents and batches of analyses.
     pub const INCIDENTS: u16 = 17;
+    /// First version in which pipelines keep sites in step, and pages are rendered.
+    pub const SITES: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

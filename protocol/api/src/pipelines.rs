@@ -63,6 +63,10 @@ pub struct StepOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sitemaps: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frames: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_partial: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
@@ -74,6 +78,10 @@ pub struct StepOptions {
     pub collection: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restricted: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prune: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_deleted_percent: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
 }
@@ -121,6 +129,13 @@ pub struct StepCounts {
     pub quarantined: u32,
     /// Documents with a result of whose source parts were not read. Their lineage names the parts.
     pub partly_read: u32,
+    /// Of a reading step: pages that are stored as they are, which skip all later steps and are not in `done`. Of a
+    /// store: documents that have kept their text.
+    #[serde(default)]
+    pub unchanged: u32,
+    /// Pages that a limit has kept a crawl from. They are not in `total`.
+    #[serde(default)]
+    pub not_reached: u32,
 }
 
 /// A step in one run.
@@ -173,9 +188,15 @@ pub struct RejectedDocument {
     pub id: String,
     /// The name of its uploaded file.
     pub file: Option<String>,
-    /// `quarantined` or `failed`.
+    /// `quarantined`, `failed` or `not_reached`.
     pub status: String,
     pub reason: String,
+    /// The sentences for which it is quarantined.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passages: Vec<String>,
+    /// Of the quarantined text. A release holds for this text only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
 }
 
 /// The origin of a document.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::id_as_text;
+use crate::Time;
 use crate::id::DocumentId;
 use crate::records::{Collection, RecordId, RecordKey};
 
@@ -28,6 +29,15 @@ pub struct Trail {
     pub stages: Vec<Stage>,
     /// The parts of the source that were left out, each with the reason.
     pub unread: Vec<(String, String)>,
+    /// When the source had this text. An earlier reading does not replace it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_at: Option<Time>,
+    /// A hash of the steps. With the same steps, the same page would give the same text again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipe: Option<String>,
+    /// Names the pipeline and the first URLs of its crawls. A run prunes only the documents of its own site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<RecordKey>,
 }
 
 /// The trail of the last run that has stored a document.

@@ -55,6 +55,12 @@ pub struct Run {
     /// The API key whose limits and usage count the work; `None` for an operator.
     pub key: Option<KeyId>,
     pub date: String,
+    /// It waits for other runs of its source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_queued: bool,
+    /// Set when it leaves the queue; see [`protocol::documents::Trail`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipe: Option<String>,
     /// `None` once it is erased, with the documents of all jobs of the run.
     pub input: Option<Input>,
     /// The size of the input, for the estimates of later runs.
@@ -82,6 +88,12 @@ pub struct Step {
     pub counts: StepCounts,
     /// Lines of [`api::pipelines::RejectedDocument`].
     pub rejected: Option<Blob>,
+    /// The ids of its unchanged pages, one JSON string in each line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchanged: Option<Blob>,
+    /// The price of its jobs that have ended.
+    #[serde(default)]
+    pub cost_micros: u64,
     pub error: Option<String>,
     /// It has failed because it rejected too many documents, and for no other reason.
     pub is_stopped_by_gate: bool,
@@ -106,6 +118,8 @@ impl Run {
             schedule: None,
             key,
             date,
+            is_queued: false,
+            recipe: None,
             units: input.parts.iter().map(|part| part.documents).sum(),
             input: Some(input),
             status: RunStatus::Running,
@@ -188,6 +202,8 @@ impl Step {
             attempts: 0,
             counts: StepCounts::default(),
             rejected: None,
+            unchanged: None,
+            cost_micros: 0,
             error: None,
             is_stopped_by_gate: false,
             not_before: Time(0),
@@ -197,6 +213,10 @@ impl Step {
             started_at: None,
             ended_at: None,
         }
+    }
+
+    fn blobs(&self) -> impl Iterator<Item = Blob> {
+        [self.rejected, self.unchanged].into_iter().flatten()
     }
 
     /// The jobs of all attempts.
@@ -243,7 +263,7 @@ impl Collection for Run {
 
     fn blobs(&self) -> Vec<Blob> {
         let parts = self.input.iter().flat_map(|input| &input.parts).map(|part| part.input);
-        parts.chain(self.steps.iter().filter_map(|step| step.rejected)).chain(self.stored).collect()
+        parts.chain(self.steps.iter().flat_map(Step::blobs)).chain(self.stored).collect()
     }
 
     fn timer(&self) -> Option<Timer> {
