@@ -102,6 +102,11 @@ pub struct PipelineStep {
 pub struct Pipeline {
     pub name: String,
     pub steps: Vec<PipelineStep>,
+    /// Whether runs with the same URLs may run at the same time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlap: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_limit_s: Option<u64>,
     #[serde(flatten)]
     pub versioned: Versioned,
 }
@@ -129,8 +134,7 @@ pub struct StepCounts {
     pub quarantined: u32,
     /// Documents with a result of whose source parts were not read. Their lineage names the parts.
     pub partly_read: u32,
-    /// Of a reading step: pages that are stored as they are, which skip all later steps and are not in `done`. Of a
-    /// store: documents that have kept their text.
+    /// Of a reading step: pages that are stored as they are, which skip all later steps and are not in `done`.
     #[serde(default)]
     pub unchanged: u32,
     /// Pages that a limit has kept a crawl from. They are not in `total`.
@@ -167,6 +171,14 @@ pub struct PipelineRun {
     pub pipeline: String,
     /// `running`, `completed`, `failed` or `cancelled`.
     pub status: RunStatus,
+    /// It is running, and waits for other runs with the same URLs.
+    #[serde(default)]
+    pub queued: bool,
+    /// Why it has failed.
+    #[serde(default)]
+    pub error: Option<String>,
+    #[serde(default)]
+    pub summary: RunSummary,
     pub steps: Vec<RunStep>,
     /// The schedule that has started it.
     pub schedule_id: Option<String>,
@@ -179,6 +191,28 @@ pub struct PipelineRun {
     /// Only when one running run is read, and a rate is known for each of its open steps.
     #[schema(format = DateTime)]
     pub estimated_end_at: Option<String>,
+}
+
+/// The effect of a run on its documents.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RunSummary {
+    pub created: u32,
+    pub changed: u32,
+    pub unchanged: u32,
+    pub deleted: u32,
+    /// Not stored, because a later run has read the same URLs.
+    pub superseded: u32,
+    pub quarantined: u32,
+    pub failed: u32,
+    pub not_reached: u32,
+    /// The price of its jobs that have ended, in millionths of the currency.
+    pub cost_micros: u64,
+}
+
+/// The response to a release.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReleasedDocuments {
+    pub released: u32,
 }
 
 /// A document that a step has not passed on.

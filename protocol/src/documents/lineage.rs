@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::id_as_text;
 use crate::Time;
 use crate::id::DocumentId;
-use crate::records::{Collection, RecordId, RecordKey};
+use crate::records::{Collection, IndexEntry, RecordId, RecordKey};
 
 /// One step that a text has passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +49,12 @@ pub struct Lineage {
 }
 
 impl Lineage {
+    /// The index entry of the documents of a site.
+    #[must_use]
+    pub fn of_site(value: RecordKey) -> IndexEntry {
+        IndexEntry { index: RecordKey::constant("site"), value }
+    }
+
     #[must_use]
     pub fn record(document: DocumentId) -> RecordId {
         RecordId::of::<Self>(RecordKey::of_id(document))
@@ -62,5 +68,9 @@ impl Collection for Lineage {
 
     fn key(&self) -> RecordKey {
         Self::record(self.document).key
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        self.trail.site.iter().cloned().map(Self::of_site).collect()
     }
 }

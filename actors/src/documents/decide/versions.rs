@@ -49,6 +49,13 @@ impl Decider<'_> {
         mut new: NewDocument,
     ) -> Result<Written, Failure> {
         let lineage = new.trail.take().map(|trail| Lineage { document: new.id, trail: *trail });
+        if let Some(lineage) = &lineage
+            && self.has_later_reading(lineage)?
+            && let Some(document) = found.take()
+        {
+            let document = StoredDocument::seen_by(self.user, document, json!({}));
+            return Ok(Written { document, status: WriteStatus::Unchanged, writes: Vec::new() });
+        }
         let restricted = match &mut found {
             Some(document) if new.is_restricted && !document.access.is_restricted => {
                 document.check(self.user, Action::Share).map_err(Failure::Denied)?;
@@ -63,6 +70,16 @@ impl Decider<'_> {
         written.writes.splice(..0, restricted.filter(|_| written.status == WriteStatus::Unchanged));
         written.writes.extend(lineage.as_ref().map(Write::put).transpose()?);
         Ok(written)
+    }
+
+    /// Whether a run has stored a text of the document that it has read after this one.
+    fn has_later_reading(&self, new: &Lineage) -> Result<bool, Failure> {
+        let view = self.group.view();
+        let Some(record) = view.records.get(self.tenant, &Lineage::record(new.document)) else {
+            return Ok(false);
+        };
+        Ok(new.trail.read_at.is_some()
+            && record.value::<Lineage>()?.trail.read_at > new.trail.read_at)
     }
 
     async fn create_or_update(

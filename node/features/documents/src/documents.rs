@@ -48,7 +48,9 @@ pub use fields::{Create, NewText, check_title, metadata, new_id, text};
 pub use granted::{Granted, Redliner};
 pub use list::all;
 pub use portable::check_access;
-pub use store::{change_documents, required_version, store_batch, stored_document};
+pub use store::{
+    change_as_system, change_documents, required_version, store_batch, stored_document,
+};
 use write::Request;
 
 const ALL: &str = "/v1/documents";

@@ -1,15 +1,17 @@
 //! Pipelines and their runs as they are stored. They are in this crate because a schedule starts runs; the feature
 //! `pipelines` has their routes and carries them out.
 
-use api::pipelines::{PipelineRun, PipelineStep, RunStatus, RunStep, StepCounts, StepType};
+use api::pipelines::{
+    PipelineRun, PipelineStep, RunStatus, RunStep, RunSummary, StepCounts, StepType,
+};
 use api::records::{Resource, Versioned};
-use protocol::documents::ExternalId;
+use protocol::documents::{ExternalId, Lineage};
 use protocol::id::RunId;
 use protocol::jobs::Blob;
 use protocol::limits::BillingContext;
 use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey};
-use protocol::{JobId, KeyId, Time, runs};
+use protocol::{Digest, JobId, KeyId, Time, runs};
 use serde::{Deserialize, Serialize};
 
 use crate::copies::Copies;
@@ -26,6 +28,13 @@ const KEPT_MS: u64 = 30 * 86_400_000;
 pub struct Pipeline {
     pub name: RecordKey,
     pub steps: Vec<PipelineStep>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlap: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_limit_s: Option<u64>,
+    /// Hashes of the quarantined texts that its scans let pass, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<String>,
 }
 
 impl Collection for Pipeline {
@@ -42,7 +51,13 @@ impl Resource for Pipeline {
     type Shown = api::pipelines::Pipeline;
 
     fn show(self, versioned: Versioned) -> Self::Shown {
-        api::pipelines::Pipeline { name: self.name.to_string(), steps: self.steps, versioned }
+        api::pipelines::Pipeline {
+            name: self.name.to_string(),
+            steps: self.steps,
+            overlap: self.overlap,
+            time_limit_s: self.time_limit_s,
+            versioned,
+        }
     }
 }
 
@@ -61,6 +76,24 @@ pub struct Run {
     /// Set when it leaves the queue; see [`protocol::documents::Trail`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipe: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<RecordKey>,
+    /// Names the runs that wait for each other: those of one pipeline with the same URLs, of any day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<RecordKey>,
+    /// When it last left the queue. Its time limit counts from then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begun_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_limit_s: Option<u64>,
+    /// The counts of its stores.
+    #[serde(default)]
+    pub written: RunSummary,
+    #[serde(default)]
+    pub guard: Guard,
+    /// Why it has failed, if no step says so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
     /// `None` once it is erased, with the documents of all jobs of the run.
     pub input: Option<Input>,
     /// The size of the input, for the estimates of later runs.
@@ -74,6 +107,15 @@ pub struct Run {
     pub due: Option<Time>,
     pub created_at: Time,
     pub ended_at: Option<Time>,
+}
+
+/// The guard against deleting much at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Guard {
+    #[default]
+    Armed,
+    Tripped,
+    Lifted,
 }
 
 /// The state of one step of a run.
@@ -112,6 +154,13 @@ impl Run {
     #[must_use]
     pub fn new(pipeline: Pipeline, input: Input, key: Option<KeyId>, date: String) -> Self {
         let now = base::clock::now();
+        let is_fetched =
+            matches!(input.kind, InputKind::Nothing | InputKind::OneUrl | InputKind::Urls);
+        let queue = (is_fetched && !pipeline.overlap).then(|| {
+            let urls =
+                String::from_iter(input.parts.iter().map(|part| part.input.digest.to_string()));
+            RecordKey::of_id(Digest::blake3(format!("{}\n{urls}", pipeline.name)))
+        });
         Self {
             id: RecordKey::of_id(RunId(base::clock::new_id().as_u128())),
             pipeline: pipeline.name,
@@ -120,6 +169,13 @@ impl Run {
             date,
             is_queued: false,
             recipe: None,
+            site: None,
+            queue,
+            begun_at: None,
+            time_limit_s: pipeline.time_limit_s,
+            written: RunSummary::default(),
+            guard: Guard::Armed,
+            error: None,
             units: input.parts.iter().map(|part| part.documents).sum(),
             input: Some(input),
             status: RunStatus::Running,
@@ -137,6 +193,7 @@ impl Run {
         for step in self.steps.iter_mut().filter(|step| is_open(step.status)) {
             step.status = RunStatus::Cancelled;
         }
+        self.is_queued = false;
         self.status = RunStatus::Cancelled;
         self.ended_at.get_or_insert(now);
         self.due = Some(now);
@@ -171,6 +228,33 @@ impl Run {
         IndexEntry { index: RecordKey::constant("pipeline"), value }
     }
 
+    /// The index entry of the running runs of a queue.
+    #[must_use]
+    pub fn in_queue(value: RecordKey) -> IndexEntry {
+        IndexEntry { index: RecordKey::constant("queue"), value }
+    }
+
+    /// Its steps that fetch or read its input.
+    pub fn readers(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(|step| {
+            step.definition.needs.is_empty()
+                && matches!(step.definition.kind, StepType::Crawl | StepType::Extract)
+        })
+    }
+
+    #[must_use]
+    pub fn summary(&self) -> RunSummary {
+        let mut summary = self.written;
+        for Step { counts, cost_micros, .. } in &self.steps {
+            summary.unchanged += counts.unchanged;
+            summary.quarantined += counts.quarantined;
+            summary.failed += counts.failed;
+            summary.not_reached += counts.not_reached;
+            summary.cost_micros += cost_micros;
+        }
+        summary
+    }
+
     #[must_use]
     pub fn billing(&self) -> BillingContext {
         BillingContext { key: self.key, slot: None }
@@ -183,6 +267,11 @@ impl Run {
             id: self.id.to_string(),
             pipeline: self.pipeline.to_string(),
             status: self.status,
+            queued: self.is_queued,
+            error: self.error.clone().or_else(|| {
+                self.steps.iter().find(|step| step.status == RunStatus::Failed)?.error.clone()
+            }),
+            summary: self.summary(),
             steps: self.steps.iter().map(Step::shown).collect(),
             schedule_id: self.schedule.as_ref().map(ToString::to_string),
             date: self.date.clone(),
@@ -258,7 +347,13 @@ impl Collection for Run {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         let awaited = self.steps.iter().filter_map(Step::open_job).map(runs::awaiting);
-        awaited.chain([Self::of_pipeline(self.pipeline.clone())]).collect()
+        let queue =
+            self.queue.clone().filter(|_| self.status == RunStatus::Running).map(Self::in_queue);
+        awaited
+            .chain([Self::of_pipeline(self.pipeline.clone())])
+            .chain(queue)
+            .chain(self.site.clone().map(Lineage::of_site))
+            .collect()
     }
 
     fn blobs(&self) -> Vec<Blob> {

@@ -21,6 +21,7 @@ use crate::options;
 
 const ONE: &str = "/v1/pipelines/{name}";
 const STEPS_MAX: usize = 12;
+const TIME_LIMIT_S: std::ops::RangeInclusive<u64> = 1..=30 * 86_400;
 const NAME_BYTES_MAX: usize = 64;
 /// Each run has a copy of the steps in its record.
 const STEPS_BYTES_MAX: usize = 8 << 10;
@@ -37,6 +38,7 @@ pub(crate) fn portable() -> Kind {
     Kind::new(|pipeline: &mut Pipeline, import| {
         import.app.check_protocol(ProtocolRange::FEED)?;
         require((1..=STEPS_MAX).contains(&pipeline.steps.len()), "steps")?;
+        require(pipeline.time_limit_s.is_none_or(|it| TIME_LIMIT_S.contains(&it)), "time_limit_s")?;
         check(import.app, &pipeline.steps)
     })
 }
@@ -57,6 +59,9 @@ fn check(app: &App, steps: &[PipelineStep]) -> Result<(), Problem> {
             let detail = format!("is no option of the type {}", kind.name());
             return Err(Problem::invalid(format!("/steps/{at}/options/{name}"), detail));
         }
+        if options::are_of_sites(options) {
+            app.check_protocol(ProtocolRange::SITES)?;
+        }
         if options.restricted.is_some() {
             app.check_protocol(ProtocolRange::AUDITED_ACCESS)?;
         }
@@ -66,7 +71,11 @@ fn check(app: &App, steps: &[PipelineStep]) -> Result<(), Problem> {
 
 /// Body of `PUT`.
 #[derive(Debug)]
-struct Put(Vec<PipelineStep>);
+struct Put {
+    steps: Vec<PipelineStep>,
+    overlap: bool,
+    time_limit_s: Option<u64>,
+}
 
 request_schemas!(Put = "PutPipeline");
 
@@ -76,7 +85,14 @@ impl FromShape for Put {
         let steps = object.required("steps", |all| {
             all.list(1..=STEPS_MAX, |one| one.named("NewStep").object(|it| step(it, &mut previous)))
         });
-        steps.map(Self)
+        let overlap = object.optional("overlap", |it| {
+            it.about("Runs with the same URLs may run at the same time").boolean()
+        });
+        let time_limit_s = object.optional("time_limit_s", |it| {
+            it.about("Of a run; a day and the pauses of its retries if absent")
+                .integer(TIME_LIMIT_S)
+        });
+        Some(Self { steps: steps?, overlap: overlap.unwrap_or_default(), time_limit_s })
     }
 }
 
@@ -113,8 +129,15 @@ async fn put(
 ) -> HttpResult {
     check_caller(&app, &caller).await?;
     let write = caller.idempotent_write(body.digests);
-    let pipeline = Pipeline { name: key(path)?, steps: body.value.0 };
-    check(&app, &pipeline.steps)?;
+    let name = key(path)?;
+    let Put { steps, overlap, time_limit_s } = body.value;
+    check(&app, &steps)?;
+    if time_limit_s.is_some() {
+        app.check_protocol(ProtocolRange::SITES)?;
+    }
+    let earlier = app.find::<Pipeline>(caller.tenant, name.clone()).await?;
+    let releases = earlier.map(|(earlier, _)| earlier.releases).unwrap_or_default();
+    let pipeline = Pipeline { name, steps, overlap, time_limit_s, releases };
     app.put_record(&caller, pipeline, &conditions, &write).await
 }
 

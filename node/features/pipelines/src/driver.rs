@@ -25,9 +25,13 @@ use crate::graph::Graph;
 
 mod ending;
 pub(crate) mod erasure;
+mod gates;
 mod indexes;
 mod job_steps;
+mod prune;
+mod quarantine;
 mod store;
+mod turns;
 
 const RETRY_DELAY_S: u64 = 60;
 /// The pause of a step that has met a limit or an outage begins with a second and doubles up to this.
@@ -49,23 +53,32 @@ struct Driver {
 pub(crate) async fn advance(app: App, tenant: TenantId, id: RecordId) -> Result<(), Problem> {
     let (run, version) = load(&app, tenant, id).await?;
     let mut driver = Driver { app, tenant, graph: Graph::of(&run), run, version };
+    if driver.run.status == RunStatus::Running && driver.run.begun_at.is_none() {
+        driver.take_turn().await?;
+        if driver.run.is_queued {
+            return Ok(());
+        }
+    }
     // A step that rests with its tenant asks again whenever the run is woken.
     for step in driver.run.steps.iter_mut().filter(|step| step.not_before == Queue::RESTING) {
         step.not_before = Time(0);
     }
-    while driver.run.status == RunStatus::Running {
+    while driver.is_running() {
         let Some(at) = driver.next_step().await? else { break };
         if let Err(problem) = driver.work(at).await {
             driver.set_back(at, &problem).await?;
         }
     }
     let open = Vec::from_iter((0..driver.run.steps.len()).filter(|&at| driver.is_open(at)));
-    if open.is_empty() || driver.run.status != RunStatus::Running {
+    if open.is_empty() || !driver.is_running() {
         return driver.end().await;
     }
     let steps = open.into_iter().map(|at| &driver.run.steps[at]);
     let timed = steps.filter(|step| step.open_job().is_none() || step.waits > 0);
-    let run = Run { due: timed.map(|step| step.not_before).min(), ..driver.run.clone() };
+    let next = timed.map(|step| step.not_before).min();
+    // Only a timer that rests is woken with its tenant.
+    let deadline = driver.deadline().filter(|_| next != Some(Queue::RESTING));
+    let run = Run { due: next.into_iter().chain(deadline).min(), ..driver.run.clone() };
     driver.commit(&run, Transaction::default()).await
 }
 
@@ -76,6 +89,10 @@ async fn load(app: &App, tenant: TenantId, id: RecordId) -> Result<(Run, u64), P
 }
 
 impl Driver {
+    fn is_running(&self) -> bool {
+        self.run.status == RunStatus::Running && !self.is_overdue()
+    }
+
     /// Whether a step runs, or waits for nothing but its time.
     fn is_open(&self, at: usize) -> bool {
         let is_completed = |&need: &usize| self.run.steps[need].status == RunStatus::Completed;
@@ -115,12 +132,12 @@ impl Driver {
     async fn set_back(&mut self, at: usize, problem: &Problem) -> Result<(), Problem> {
         let mut step = self.run.steps[at].clone();
         let meaning = problem.code().meaning();
-        let is_of_limit = matches!(meaning.status.as_u16(), 402 | 403 | 429);
+        let is_suspended = matches!(problem.code(), Code::TenantSuspended | Code::TrialExpired);
         step.error = Some(shortened(match problem.code() == Code::NotFound {
             true => "the API key is revoked; retry with another key",
             false => problem.message(),
         }));
-        if is_of_limit && tenant_rests(&self.app, self.tenant) {
+        if is_suspended && tenant_rests(&self.app, self.tenant) {
             step.not_before = Queue::RESTING;
         } else if meaning.retryable && !problem.is_used_up() {
             step.not_before = clock::now().plus_ms((1_000 << step.waits.min(6)).min(WAIT_MS_MAX));
@@ -145,10 +162,11 @@ impl Driver {
         mut step: Step,
         rejected: &[RejectedDocument],
     ) -> Result<(), Problem> {
-        let quarantined = rejected.iter().filter(|it| it.status == QUARANTINED).count();
-        step.counts.quarantined = quarantined as u32;
-        step.counts.failed = (rejected.len() - quarantined) as u32;
-        step.counts.total = step.counts.done + step.counts.failed;
+        let count = |status| rejected.iter().filter(|it| it.status == status).count() as u32;
+        step.counts.quarantined = count(QUARANTINED);
+        step.counts.failed = count(FAILED);
+        step.counts.not_reached = count(NOT_REACHED);
+        step.counts.total = step.counts.done + step.counts.failed + step.counts.unchanged;
         step.rejected = None;
         if !rejected.is_empty() {
             // Like the results of a job, this is never refused.
@@ -156,7 +174,7 @@ impl Driver {
             step.rejected =
                 Some(self.app.system.blobs.put(grant, task_lines::lines(rejected)).await?);
         }
-        step.error = gate(&step, rejected);
+        step.error = self.gate(at, &step, rejected);
         if step.error.is_some() {
             fail(&mut step, true);
         } else {
@@ -216,6 +234,7 @@ impl Driver {
 
 const QUARANTINED: &str = "quarantined";
 const FAILED: &str = "failed";
+const NOT_REACHED: &str = "not_reached";
 
 fn rejection(step: &Step, document: Document, status: &str, reason: &str) -> RejectedDocument {
     RejectedDocument {
@@ -224,36 +243,13 @@ fn rejection(step: &Step, document: Document, status: &str, reason: &str) -> Rej
         file: document.carried.and_then(|carried| carried.file),
         status: status.to_owned(),
         reason: shortened(reason),
+        passages: Vec::new(),
+        sha256: None,
     }
 }
 
 fn shortened(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(REASON_CHARS_MAX).collect()
-}
-
-/// The reason why a step stops its run, if it has rejected too many documents.
-fn gate(step: &Step, rejected: &[RejectedDocument]) -> Option<String> {
-    let options = &step.definition.options;
-    let counts = step.counts;
-    let total = counts.total;
-    let exceeds =
-        |count: u32, percent: u32| u64::from(count) * 100 > u64::from(percent) * u64::from(total);
-    // Most sites have a dead link.
-    let is_crawl_with_pages = step.definition.kind == StepType::Crawl && counts.done > 0;
-    let tolerated = options.max_failed_percent.unwrap_or(if is_crawl_with_pages { 100 } else { 0 });
-    if exceeds(counts.failed, tolerated) {
-        let first = rejected.iter().find(|it| it.status == FAILED)?;
-        return Some(shortened(&format!(
-            "{} of {total} documents failed, the first with: {}",
-            counts.failed, first.reason
-        )));
-    }
-    let percent =
-        options.max_quarantined_percent.filter(|&percent| exceeds(counts.quarantined, percent))?;
-    Some(format!(
-        "{} of {total} documents are quarantined, which is more than {percent} %",
-        counts.quarantined
-    ))
 }
 
 fn complete(step: &mut Step) {

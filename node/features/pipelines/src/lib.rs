@@ -18,6 +18,7 @@ mod flow;
 mod graph;
 mod options;
 mod progress;
+mod releases;
 mod runs;
 
 /// Runs of one tenant that a node moves on at a time. A run that waits for a job is not among them.
@@ -42,5 +43,8 @@ pub fn declaration() -> Declaration {
 }
 
 fn operations() -> Operations {
-    Operations::new().merge(definitions::operations()).merge(runs::operations())
+    Operations::new()
+        .merge(definitions::operations())
+        .merge(runs::operations())
+        .merge(releases::operations())
 }

@@ -2,7 +2,7 @@
 
 use api::anonymize::Mode;
 use api::pipelines::{StepOptions, StepType};
-use pages::workloads::crawl::{DEPTH_MAX, PAGES_MAX, PATTERNS_MAX};
+use pages::workloads::crawl::{DEPTH_MAX, PAGES_MAX, PATTERNS_MAX, RUN_DEPTH_MAX, RUN_PAGES_MAX};
 use protocol::Name;
 use protocol::models::Source;
 use protocol::records::RecordKey;
@@ -34,7 +34,7 @@ pub(crate) fn read(object: &mut Object<'_, '_>) -> Option<StepOptions> {
         }),
         max_failed_percent: object.optional("max_failed_percent", |percent| {
             percent
-                .about("The step fails if more documents do; 0 if absent, and 100 for a crawl")
+                .about("The step fails if more documents do; if absent 0, and for a crawl 50 by outages")
                 .integer(0..=100)
         }),
         max_quarantined_percent: object.optional("max_quarantined_percent", |percent| {
@@ -43,14 +43,18 @@ pub(crate) fn read(object: &mut Object<'_, '_>) -> Option<StepOptions> {
         url: object
             .optional("url", |url| jobs::runs::url(url.about("crawl: for runs without `urls`"))),
         max_depth: object
-            .optional("max_depth", |it| it.about("crawl: 2 if absent").integer(0..=DEPTH_MAX)),
+            .optional("max_depth", |it| it.about("crawl: 2 if absent").integer(0..=RUN_DEPTH_MAX)),
         max_pages: object
-            .optional("max_pages", |it| it.about("crawl: 20 if absent").integer(1..=PAGES_MAX)),
+            .optional("max_pages", |it| it.about("crawl: 20 if absent").integer(1..=RUN_PAGES_MAX)),
         include: object.optional("include", patterns),
         exclude: object.optional("exclude", patterns),
         sitemaps: object
             .optional("sitemaps", |it| it.about("crawl: also read the sitemaps").boolean()),
-        depth: object.optional("depth", |it| word(it.about("scan"), &["fast", "thorough"])),
+        frames: object.optional("frames", |it| it.about("crawl: also follow frames").boolean()),
+allow_partial: object.optional("allow_partial", |it| it.about("crawl: the run completes although a limit has cut it short").boolean()),
+prune: object.optional("prune", |it| it.about("store: delete the documents of pages that are gone").boolean()),
+max_deleted_percent: object.optional("max_deleted_percent", |it| it.about("store: the step fails if it would prune more; 25 if absent").integer(0..=100)),
+depth: object.optional("depth", |it| word(it.about("scan"), &["fast", "thorough"])),
         source: object
             .optional("source", |it| word(it.about("scan"), &Source::ALL.map(Source::name))),
         mode: anonymize.as_ref().and_then(|options| mode(options.mode)),
@@ -75,10 +79,19 @@ pub(crate) fn read(object: &mut Object<'_, '_>) -> Option<StepOptions> {
 pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
     let of_type: &[&str] = match kind {
         StepType::Extract => &[],
-        StepType::Crawl => &["url", "max_depth", "max_pages", "include", "exclude", "sitemaps"],
+        StepType::Crawl => &[
+            "url",
+            "max_depth",
+            "max_pages",
+            "include",
+            "exclude",
+            "sitemaps",
+            "frames",
+            "allow_partial",
+        ],
         StepType::Scan => &["depth", "source", "max_quarantined_percent"],
         StepType::Anonymize => &["entities", "mode"],
-        StepType::Store => &["collection", "restricted"],
+        StepType::Store => &["collection", "restricted", "prune", "max_deleted_percent"],
         StepType::Embed | StepType::RebuildIndex => &["model"],
     };
     let taken = [of_type, &["retries", "retry_delay_s", "max_failed_percent"]].concat();
@@ -87,4 +100,11 @@ pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
         .keys()
         .find(|name| !taken.contains(&name.as_str()))
         .cloned()
+}
+
+/// Whether nodes before [`ProtocolRange::SITES`](protocol::versions::ProtocolRange::SITES) would misread the options.
+pub(crate) fn are_of_sites(options: &StepOptions) -> bool {
+    [options.frames, options.allow_partial, options.prune].iter().any(Option::is_some)
+        || options.max_pages > Some(PAGES_MAX)
+        || options.max_depth > Some(DEPTH_MAX)
 }

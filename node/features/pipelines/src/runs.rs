@@ -8,7 +8,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse as _;
 use base::clock;
-use jobs::runs::{NewInput, Pipeline, Run};
+use jobs::runs::{Guard, NewInput, Pipeline, Run};
 use protocol::documents::ExternalId;
 use protocol::features::Feature;
 use protocol::records::{Check, RecordId, RecordKey, Transaction, Write};
@@ -65,7 +65,7 @@ impl FromShape for Start {
 
 impl FromShape for Retry {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
-        let about = "A step that has rejected too many documents completes without them";
+        let about = "A step that has rejected too many documents completes without them; a store prunes beyond its guard";
         Some(Self(object.optional("force", |flag| flag.about(about).boolean()).unwrap_or(false)))
     }
 }
@@ -174,7 +174,12 @@ async fn rejected(
         .then(|| page.next(&cursors, &scope, "rejected", &(end as u32).to_be_bytes()));
     let viewpoint = caller.viewpoint(&app).await?;
     let mut shown = Vec::new();
-    for rejected in all.into_iter().take(end).skip(skipped) {
+    for mut rejected in all.into_iter().take(end).skip(skipped) {
+        // The document might have been stored with a restriction.
+        if viewpoint.limited_to().is_some() {
+            rejected.passages.clear();
+            rejected.sha256 = None;
+        }
         if !is_hidden(&app, &viewpoint, &run, &rejected.id).await? {
             shown.push(rejected);
         }
@@ -249,6 +254,10 @@ async fn retry(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Ret
         }
         run.status = RunStatus::Running;
         run.ended_at = None;
+        run.begun_at = None;
+        if is_forced && run.guard == Guard::Tripped {
+            run.guard = Guard::Lifted;
+        }
         run.key = caller.key().map(|key| key.key).or(run.key);
         Ok(())
     };

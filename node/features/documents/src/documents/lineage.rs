@@ -25,6 +25,8 @@ pub(super) fn portable() -> Kind {
     Kind::new(|lineage: &mut Lineage, import| {
         // Only the deletion of its document deletes it.
         import.needs(RecordKey::of_id(lineage.document), |_: &Document| true);
+        // A time in the future would keep every run from changing the document.
+        lineage.trail.read_at = lineage.trail.read_at.min(Some(base::clock::now()));
         Ok(())
     })
 }
@@ -60,7 +62,7 @@ async fn lineage(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named
     Ok((Extension(served), Json(shown)).into_response())
 }
 
-fn of_run(Trail { source, pipeline, run, stages, unread }: Trail) -> DocumentLineage {
+fn of_run(Trail { source, pipeline, run, stages, unread, .. }: Trail) -> DocumentLineage {
     let step = |Stage { kind, job, model, input_sha256, output_sha256 }| LineageStep {
         kind,
         job_id: job,

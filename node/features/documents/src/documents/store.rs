@@ -2,6 +2,7 @@
 
 use actors::documents::Changed;
 use actors::indexes::unless_lost;
+use api::documents::BatchResult;
 use axum::http::StatusCode;
 use base::grant::Grant;
 use protocol::TenantId;
@@ -185,15 +186,15 @@ pub async fn store_batch(
     billing: BillingContext,
     documents: Vec<NewDocument>,
     write: &IdempotentWrite,
-) -> Result<Vec<String>, Problem> {
-    let ids = |changed: Changed| changed.effects.into_iter().map(|effect| effect.id).collect();
+) -> Result<Vec<BatchResult>, Problem> {
+    let effects = |changed: Changed| changed.effects;
     let change = Change::Batch(documents);
     let idempotency = app.idempotency_record(write, None)?;
     let payer = Payer::Request(billing);
     let demand = Demand { payer, idempotency: idempotency.clone(), ..storing(change.bytes()) };
     let grant = match app.admit(tenant, demand).await? {
         Admitted::Work(grant) => grant,
-        Admitted::Repeated(first) => return first_result(app, tenant, &first).await.map(ids),
+        Admitted::Repeated(first) => return first_result(app, tenant, &first).await.map(effects),
     };
     let json = serde_json::to_vec(&change).map_err(internal)?;
     let (change, _guard) = app.system.blobs.hold(grant, json.into()).await?;
@@ -201,11 +202,12 @@ pub async fn store_batch(
     let request = Box::new(ChangeRequest { change, billing, idempotency, request_info });
     let ProposedChange { proposed, result } = app.propose_change(tenant, request, write).await?;
     proposed.written()?;
-    repeated_result(app, tenant, &result).await.map(ids)
+    repeated_result(app, tenant, &result).await.map(effects)
 }
 
 /// Commits a change that no request has asked for and that does no harm if it is repeated. It costs nothing.
-pub(super) async fn change_as_system(
+#[boxed]
+pub async fn change_as_system(
     app: &App,
     grant: Grant,
     change: &Change,

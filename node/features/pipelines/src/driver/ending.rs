@@ -1,5 +1,5 @@
 //! The end of a run. Invariant: a run is `completed` only after its inputs are erased. A failed one keeps them for a
-//! while, so that it can be retried.
+//! while, so that it can be retried, unless a limit of pages or time has ended it.
 
 use std::collections::BTreeSet;
 
@@ -29,37 +29,38 @@ impl Driver {
     /// Ends a run without an open step, or erases the inputs of one that has ended.
     pub(super) async fn end(&mut self) -> Result<(), Problem> {
         let now = clock::now();
-        let run = self.run.clone();
+        let mut run = self.run.clone();
         if run.status != RunStatus::Running {
             if run.input.is_none() || (run.status == RunStatus::Failed && run.due > Some(now)) {
                 return Ok(());
             }
             self.erase().await?;
             return self
-                .commit(&Run { input: None, due: None, ..run }, Transaction::default())
+                .commit(&Run { input: None, due: None, ..run }, self.waking_next().await?)
                 .await;
         }
-        let (kind, outcome, run) = if run
-            .steps
-            .iter()
-            .all(|step| step.status == RunStatus::Completed)
-        {
+        let is_done = run.steps.iter().all(|step| step.status == RunStatus::Completed);
+        if is_done {
+            run.error = cut_short(&run);
+        } else if self.is_overdue() {
+            run.cancel(now);
+            run.error = Some("the run has reached its time limit".to_owned());
+        }
+        run.due = Some(now.plus_ms(RETRY_WITHIN_MS));
+        if is_done || run.error.is_some() {
             self.erase().await?;
-            (
-                PIPELINE_COMPLETED,
-                "completed",
-                Run { status: RunStatus::Completed, input: None, due: None, ..run },
-            )
+            run.input = None;
+            run.due = None;
+        }
+        let (kind, outcome, status) = if is_done && run.error.is_none() {
+            (PIPELINE_COMPLETED, "completed", RunStatus::Completed)
         } else {
-            (
-                PIPELINE_FAILED,
-                "failed",
-                Run { status: RunStatus::Failed, due: Some(now.plus_ms(RETRY_WITHIN_MS)), ..run },
-            )
+            (PIPELINE_FAILED, "failed", RunStatus::Failed)
         };
-        let run = Run { ended_at: Some(clock::now()), ..run };
-        let writes = vec![Write::Publish(Event::new(kind, &run.shown()).map_err(internal)?)];
-        self.commit(&run, Transaction { writes, ..Transaction::default() }).await?;
+        let run = Run { status, ended_at: Some(clock::now()), ..run };
+        let mut transaction = self.waking_next().await?;
+        transaction.writes.push(Write::Publish(Event::new(kind, &run.shown()).map_err(internal)?));
+        self.commit(&run, transaction).await?;
         metrics().runs.with_label_values(&[outcome]).inc();
         Ok(())
     }
@@ -111,6 +112,12 @@ impl Driver {
         self.app.feature::<Uploads>()?.remove_objects(self.tenant, Vec::from_iter(files));
         Ok(())
     }
+}
+
+fn cut_short(run: &Run) -> Option<String> {
+    let strict = run.readers().filter(|step| step.definition.options.allow_partial != Some(true));
+    let count: u32 = strict.map(|step| step.counts.not_reached).sum();
+    (count > 0).then(|| format!("at least {count} pages were not reached: raise max_pages or max_depth, or set allow_partial"))
 }
 
 /// Erases the documents of a job whose step has this status, and its results unless there is a placeholder.
