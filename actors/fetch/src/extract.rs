@@ -40,6 +40,8 @@ pub struct Options {
     pub confidence: bool,
     /// Lists the links of the whole page instead of those of the main content.
     pub all_links: bool,
+    /// With `all_links`, also lists the frames inside `noscript`. Other frames are always links.
+    pub frames: bool,
     /// Asks the server only whether a cached page has changed.
     pub uses_cache: bool,
 }
@@ -174,7 +176,7 @@ async fn parse(
     content: Bytes,
     media_type: String,
     mut source: PageSource,
-    Options { format, max_nodes, confidence, all_links, .. }: Options,
+    Options { format, max_nodes, confidence, all_links, frames, .. }: Options,
 ) -> Result<Extraction, ExtractError> {
     source.sha256 = Digest::of(&content).to_string();
     let options = page::Options {
@@ -184,6 +186,7 @@ async fn parse(
         blocks_max: max_nodes,
         confidence,
         all_links,
+        frames,
     };
     match parsers::call(grant, Request::Page { media_type, options }, content).await {
         Ok(page) => Ok(extraction(page, format, source)),

@@ -51,6 +51,9 @@ pub struct Options {
     pub confidence: bool,
     /// Lists the links of the whole page that a crawler may follow, instead of those of the main content.
     pub all_links: bool,
+    /// With `all_links`, also lists the frames inside `noscript`. Other frames are always links.
+    #[serde(default)]
+    pub frames: bool,
 }
 
 /// The main content of a page.

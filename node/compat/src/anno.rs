@@ -141,6 +141,7 @@ impl Batch {
             max_nodes,
             confidence: true,
             all_links: false,
+            frames: false,
             uses_cache: self.uses_cache,
         };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {

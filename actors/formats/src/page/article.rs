@@ -59,7 +59,10 @@ fn read(html: &str, options: &Options, with_fallbacks: bool) -> Article {
     reader.config =
         Config { keep_classes: true, char_threshold: ARTICLE_CHARS_MIN, ..Config::default() };
     let base = links::base_url(&reader.doc, options.url.as_deref());
-    let all_links = options.all_links.then(|| links::to_follow(&reader.doc, base.as_ref()));
+    let all_links = options.all_links.then(|| {
+        let fallbacks = options.frames.then(|| trim::fallbacks(html)).map(Document::from);
+        links::to_follow(&reader.doc, fallbacks.as_ref(), base.as_ref())
+    });
     let mut page = Page { unread: restore_meaning(&reader.doc, html), ..Page::default() };
     let whole = reader.doc.clone();
     let title = |name| label(&whole.select_single(name).text());

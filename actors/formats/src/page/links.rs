@@ -40,8 +40,12 @@ pub(super) fn base_url(document: &Document, url: Option<&str>) -> Option<Url> {
     document.base_uri().as_deref().and_then(resolve).or(url)
 }
 
-/// The links of the whole page that a crawler may follow.
-pub(super) fn to_follow(document: &Document, base: Option<&Url>) -> Vec<(String, String)> {
+/// The links of the whole page that a crawler may follow, and the frames of its `fallbacks`.
+pub(super) fn to_follow(
+    document: &Document,
+    fallbacks: Option<&Document>,
+    base: Option<&Url>,
+) -> Vec<(String, String)> {
     let forbids =
         |content: &str| content.to_ascii_lowercase().contains("nofollow") || forbids_links(content);
     let robots = document.select("meta[name=robots i]");
@@ -54,7 +58,11 @@ pub(super) fn to_follow(document: &Document, base: Option<&Url>) -> Vec<(String,
         return Vec::new();
     }
     let anchors = "a[href]:not([rel~=nofollow]), iframe[src], meta[http-equiv=refresh i]";
-    of(document.select(anchors).nodes(), base)
+    let mut nodes = document.select(anchors).nodes().to_vec();
+    if let Some(fallbacks) = fallbacks {
+        nodes.extend_from_slice(fallbacks.select("iframe[src]").nodes());
+    }
+    of(&nodes, base)
 }
 
 /// The links to web pages, each once and without its fragment. Those to pictures come last, so that a gallery does not

@@ -91,6 +91,46 @@ pub(super) fn trim(html: &str, keeps: Keeps) -> String {
     out + rest
 }
 
+/// The contents of all `noscript` elements, trimmed.
+pub(super) fn fallbacks(html: &str) -> String {
+    let keeps = Keeps { menus: true, fallbacks: true };
+    let elements = raw_elements(html).filter(|element| element.is("noscript"));
+    trim(&elements.map(|element| element.text).collect::<String>(), keeps)
+}
+
+/// A `script` or a `noscript`, whose content [`trim`] drops.
+pub(super) struct RawElement<'a> {
+    name: &'a str,
+    pub(super) attributes: &'a str,
+    pub(super) text: &'a str,
+}
+
+impl RawElement<'_> {
+    pub(super) fn is(&self, name: &str) -> bool {
+        self.name.eq_ignore_ascii_case(name)
+    }
+}
+
+pub(super) fn raw_elements(html: &str) -> impl Iterator<Item = RawElement<'_>> {
+    let mut rest = html;
+    std::iter::from_fn(move || {
+        loop {
+            rest = rest.split_once('<')?.1;
+            if rest.starts_with("!--") {
+                rest = rest.split_once("-->")?.1;
+                continue;
+            }
+            let (name, tag) = split(rest, |byte| ends_name(byte) || byte == b'<');
+            if name.eq_ignore_ascii_case("script") || name.eq_ignore_ascii_case("noscript") {
+                let (attributes, content) = tag.split_once('>')?;
+                let (text, after) = content.split_at(end_tag(content, name));
+                rest = after;
+                return Some(RawElement { name, attributes, text });
+            }
+        }
+    })
+}
+
 /// An estimate of the parser's stack.
 #[derive(Default)]
 struct OpenElements<'a> {

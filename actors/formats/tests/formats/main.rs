@@ -9,6 +9,7 @@ mod page;
 mod page_lists;
 mod page_notation;
 mod page_parts;
+mod page_scripts;
 mod pdf;
 mod rows;
 mod samples;

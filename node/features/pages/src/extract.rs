@@ -69,7 +69,14 @@ impl FromShape for Extract {
         };
         Some(Self(
             input?,
-            Options { format, max_nodes, confidence, all_links: false, uses_cache: true },
+            Options {
+                format,
+                max_nodes,
+                confidence,
+                all_links: false,
+                frames: false,
+                uses_cache: true,
+            },
         ))
     }
 }
