@@ -13,6 +13,7 @@ use crate::{Unread, bounded, html};
 mod article;
 mod blocks;
 mod confidence;
+mod embedded;
 mod label;
 mod links;
 mod omitted;

@@ -7,7 +7,7 @@ use url::Url;
 use super::label::label;
 use super::prepare::{self, ARTICLE_CHARS_MIN};
 use super::trim::{self, Keeps};
-use super::{Block, Options, Page, blocks, confidence, links, omitted, streamed};
+use super::{Block, Options, Page, blocks, confidence, embedded, links, omitted, streamed};
 use crate::Unread;
 use crate::error::shortened;
 use crate::html::notation;
@@ -43,6 +43,11 @@ pub(super) fn of(html: &str, options: &Options) -> Article {
         }
     }
     if is_placeholder && article.length < ARTICLE_CHARS_MIN && lower.contains("<script") {
+        if let Some(blocks) = embedded_blocks(html, options) {
+            // No second extractor confirms that a browser would show this text.
+            article.page.confidence = options.confidence.then_some(SHELL_CONFIDENCE_MAX);
+            return Article { blocks, ..article };
+        }
         let reason = "the page needs scripts to show its text, and they are not run".to_owned();
         article.page.unread.push(Unread { part: "scripts".to_owned(), reason });
     }
@@ -51,6 +56,17 @@ pub(super) fn of(html: &str, options: &Options) -> Article {
             article.page.confidence.map(|value| value.min(SHELL_CONFIDENCE_MAX));
     }
     article
+}
+
+/// The prose in the data of a page's scripts.
+fn embedded_blocks(html: &str, options: &Options) -> Option<Vec<Block>> {
+    let keeps = Keeps { menus: false, fallbacks: false };
+    let document = Document::from(trim::trim(&embedded::html_of(html)?, keeps));
+    document.select("[hidden], [style*='display:none'], [style*='display: none']").remove();
+    let root = document.root();
+    let is_complete = notation::rewrite(root).unread.is_empty();
+    let is_prose = embedded::is_prose(&blocks::plain_text(root));
+    (is_complete && is_prose).then(|| blocks::of(root, options.markdown))
 }
 
 fn read(html: &str, options: &Options, with_fallbacks: bool) -> Article {
