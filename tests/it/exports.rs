@@ -149,3 +149,31 @@ async fn questions_are_logged_with_feedback_and_variant_until_they_are_erased() 
     })
     .await;
 }
+
+#[tier::api]
+async fn the_bounds_of_an_invoice_select_its_usage_east_and_west() {
+    on_shared_nodes(async |cluster| {
+        for zone in ["Pacific/Kiritimati", "Pacific/Pago_Pago"] {
+            let home =
+                account(cluster, zone.trim_start_matches("Pacific/"), json!({"time_zone": zone}))
+                    .await?;
+            let mut invoices = Vec::new();
+            for content in ["The first hive", "The second hive"] {
+                send(cluster, &home.key, "/v1/scan", json!({"docs": [{"content": content}]}))
+                    .await?;
+                invoices.push(cluster.admins()?.close_period(&home.id).await?.body);
+            }
+            let all = rows(cluster, &home.key, "usage", "").await?;
+            for invoice in invoices {
+                let bounds = format!("from={}&to={}&", invoice.starts_at, invoice.ends_at);
+                let mut billed = rows(cluster, &home.key, "usage", &bounds).await?;
+                billed.retain(|row| !row["invoice_id"].is_null());
+                ensure!(!billed.is_empty(), "{zone} has no rows");
+                let wanted = all.iter().filter(|row| row["invoice_id"] == invoice.id);
+                same(zone, billed, wanted.cloned().collect::<Vec<_>>())?;
+            }
+        }
+        Ok(())
+    })
+    .await;
+}

@@ -24,6 +24,7 @@ use web::query::{FromQuery, Parameters, Query, time};
 use web::served::NotInLog;
 
 use crate::encoding::{Encoder, Format};
+use crate::selection::Selection;
 use crate::table::Table;
 use crate::tables;
 
@@ -103,7 +104,9 @@ async fn usage(
     caller: Caller<USAGE_READ>,
     Query(wanted): Query<TableQuery>,
 ) -> HttpResult {
-    let table = tables::usage(app.clone(), caller.tenant, wanted.times);
+    app.check_protocol(ProtocolRange::FEED)?;
+    let selection = Selection::read(&app, caller.tenant, &wanted.times).await?;
+    let table = tables::usage(app.clone(), caller.tenant, selection);
     for_tenant(&app, &caller, table, wanted.format).await
 }
 

@@ -5,6 +5,7 @@ use web::operations::Operations;
 
 mod encoding;
 mod exports;
+mod selection;
 mod service_level;
 mod table;
 mod tables;

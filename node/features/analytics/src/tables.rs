@@ -1,6 +1,7 @@
 //! The columns of each export, and the reads that fill them.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use documents::answers::log::{self, LogPage, Question};
 use protocol::audit::{ChainedRecord, RecordFilter, RecordQuery};
@@ -16,6 +17,7 @@ use web::app::App;
 use web::error::internal;
 use web::reads::{self, JobPage, JobRange};
 
+use crate::selection::{Selection, days_of};
 use crate::table::Kind::{Boolean, Date, Integer, Number, Text, Time as At};
 use crate::table::{Cell, Columns, Row, Table, row};
 
@@ -97,7 +99,7 @@ pub(crate) fn questions(
 }
 
 /// The ledger of a tenant: one row for each invoice, meter, day, API key and price.
-pub(crate) fn usage(app: App, tenant: TenantId, times: Range<Time>) -> Table {
+pub(crate) fn usage(app: App, tenant: TenantId, selection: Selection) -> Table {
     const COLUMNS: Columns = &[
         ("date", Date),
         ("meter", Text),
@@ -127,16 +129,17 @@ pub(crate) fn usage(app: App, tenant: TenantId, times: Range<Time>) -> Table {
             invoice
         ]
     };
+    let selection = Arc::new(selection);
     Table::new("usage", COLUMNS, None, move |after| {
         let app = app.clone();
-        let days = days_of(&times);
+        let selection = Arc::clone(&selection);
         async move {
             let query = billing::Query::Ledger { after, limit: PAGE_ROWS };
             let Report::Ledger(rows) = app.fetch(reads::billing(tenant, query)).await?.value else {
                 return Err(internal(()));
             };
             let next = rows.get(PAGE_ROWS as usize - 1).map(|&(id, _)| Some(id));
-            Ok((rows.into_iter().filter(|(id, _)| days.contains(&id.day)).map(row).collect(), next))
+            Ok((rows.into_iter().filter(|(id, _)| selection.contains(id)).map(row).collect(), next))
         }
     })
 }
@@ -275,16 +278,11 @@ pub(crate) fn models(app: App, times: Range<Time>) -> Table {
     };
     Table::new("models", COLUMNS, None, move |after| {
         let app = app.clone();
-        let query = measures::Query { days: days_of(&times), after };
+        let query = measures::Query { days: days_of(&times, None), after };
         async move {
             let rows = app.fetch(reads::measures(holder_of_models(), query)).await?.value;
             let next = rows.get(MEASURES_MAX - 1).map(|(id, _)| Some(id.clone()));
             Ok((rows.into_iter().map(row).collect(), next))
         }
     })
-}
-
-/// The days that have a part of some time.
-fn days_of(times: &Range<Time>) -> Range<u32> {
-    times.start.day() as u32..times.end.plus_ms(86_400_000 - 1).day() as u32
 }
