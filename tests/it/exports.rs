@@ -1,4 +1,4 @@
-//! Tables for analysts agree with the API that they summarize, in both formats.
+//! Tables for analysts agree with the API that they summarize, in all formats.
 
 use std::time::Duration;
 
@@ -63,6 +63,8 @@ async fn tables_agree_with_the_usage_the_invoice_and_the_audit() {
             same("billed", client.usage().await?.body.documents_scanned, 30)
         })
         .await?;
+        let csv = call(cluster, 0, key, "GET", "/v1/exports/jobs?format=csv", None).await?;
+        ensure!(csv.text().contains(",\"'=1+1\","), "{}", csv.text());
         let jobs = rows(cluster, key, "jobs", "").await?;
         same(
             "jobs",

@@ -52,7 +52,7 @@ pub enum Command {
     /// Read the feed of events
     #[command(subcommand)]
     Events(events::Command),
-    /// Save a table as Parquet or NDJSON
+    /// Save a table as Parquet, CSV or NDJSON
     Export(export::Args),
     /// Submit jobs by a cron expression or at an interval
     #[command(subcommand)]

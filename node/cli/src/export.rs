@@ -14,7 +14,7 @@ pub struct Args {
     /// The table; `models` is for operators
     #[arg(value_parser = ["questions", "usage", "audit", "jobs", "models"])]
     table: String,
-    /// The file to write or replace: Parquet if it ends with .parquet, else NDJSON
+    /// The file to write or replace: Parquet or CSV if it ends with .parquet or .csv, else NDJSON
     file: PathBuf,
     /// Only rows from this time on, such as 2027-01-31T12:00:00Z
     #[arg(long, env = "SKEP_SINCE", value_name = "TIME")]
@@ -31,13 +31,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let Args { table, file: path, since, until, flag } = args;
     let client =
         if table == "models" { context.for_operator().client()? } else { context.client()? };
-    let is_parquet = path.extension().is_some_and(|it| it.eq_ignore_ascii_case("parquet"));
-    let query = TableQuery {
-        from: since,
-        to: until,
-        format: is_parquet.then(|| "parquet".to_owned()),
-        flag,
-    };
+    let ending = path.extension().unwrap_or_default();
+    let format = ["parquet", "csv"].into_iter().find(|name| ending.eq_ignore_ascii_case(name));
+    let query = TableQuery { from: since, to: until, format: format.map(str::to_owned), flag };
     let failed = |error| Failure::of_file(&path, &error);
     // An incomplete file never gets the name.
     let mut file =

@@ -14,7 +14,7 @@ pub struct TableQuery {
     pub from: Option<String>,
     /// Rows before this time.
     pub to: Option<String>,
-    /// `ndjson` or `parquet`.
+    /// `ndjson`, `csv` or `parquet`.
     pub format: Option<String>,
     /// Only for questions: the flag whose state is the column `variant`.
     pub flag: Option<String>,

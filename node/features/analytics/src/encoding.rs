@@ -1,4 +1,4 @@
-//! Writes rows as NDJSON or as Parquet, a part at a time.
+//! Writes rows as NDJSON, CSV or Parquet, a part at a time.
 
 use std::io;
 use std::sync::Arc;
@@ -14,6 +14,8 @@ use parquet::schema::parser::parse_message_type;
 
 use crate::table::{Cell, Columns, Kind, Row};
 
+mod csv;
+
 /// Rows of this size in memory make a row group.
 const GROUP_BYTES: usize = 8 << 20;
 
@@ -21,22 +23,36 @@ const GROUP_BYTES: usize = 8 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     Ndjson,
+    Csv,
     Parquet,
 }
 
 /// Turns the rows of one table into the bytes of one file.
 pub(crate) struct Encoder {
     columns: Columns,
-    /// `None` for NDJSON.
-    parquet: Option<SerializedFileWriter<Vec<u8>>>,
+    writer: Writer,
     rows: Vec<Row>,
     bytes: usize,
 }
 
+/// The state of a file between its parts.
+enum Writer {
+    Ndjson,
+    /// The header is empty after the first part.
+    Csv {
+        header: Vec<u8>,
+    },
+    Parquet(Box<SerializedFileWriter<Vec<u8>>>),
+}
+
 impl Encoder {
     pub(crate) fn new(format: Format, columns: Columns) -> io::Result<Self> {
-        let parquet = (format == Format::Parquet).then(|| parquet_writer(columns)).transpose()?;
-        Ok(Self { columns, parquet, rows: Vec::new(), bytes: 0 })
+        let writer = match format {
+            Format::Ndjson => Writer::Ndjson,
+            Format::Csv => Writer::Csv { header: csv::header(columns) },
+            Format::Parquet => Writer::Parquet(Box::new(parquet_writer(columns)?)),
+        };
+        Ok(Self { columns, writer, rows: Vec::new(), bytes: 0 })
     }
 
     pub(crate) fn add(&mut self, rows: Vec<Row>) {
@@ -51,14 +67,20 @@ impl Encoder {
 
     /// Whether enough rows wait for a part.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= if self.parquet.is_some() { GROUP_BYTES } else { 1 }
+        self.bytes >= if matches!(self.writer, Writer::Parquet(_)) { GROUP_BYTES } else { 1 }
     }
 
     /// The next bytes of the file, for the rows that wait.
     pub(crate) fn take(&mut self) -> io::Result<Vec<u8>> {
         let rows = std::mem::take(&mut self.rows);
         self.bytes = 0;
-        let Some(file) = &mut self.parquet else { return ndjson(self.columns, &rows) };
+        let file = match &mut self.writer {
+            Writer::Ndjson => return ndjson(self.columns, &rows),
+            Writer::Csv { header } => {
+                return Ok([std::mem::take(header), csv::lines(&rows)].concat());
+            }
+            Writer::Parquet(file) => file,
+        };
         if !rows.is_empty() {
             write_group(file, self.columns, rows)?;
         }
@@ -68,7 +90,7 @@ impl Encoder {
     /// The last bytes of the file.
     pub(crate) fn finish(mut self) -> io::Result<Vec<u8>> {
         let mut bytes = self.take()?;
-        if let Some(file) = self.parquet {
+        if let Writer::Parquet(file) = self.writer {
             bytes.extend(file.into_inner()?);
         }
         Ok(bytes)
@@ -201,6 +223,15 @@ mod tests {
 {"count":null,"share":null,"flag":null,"text":null,"at":null,"day":null}
 "#;
         assert_eq!(String::from_utf8(file(Format::Ndjson)).unwrap(), wanted);
+    }
+
+    #[test]
+    fn csv_has_one_header_even_without_rows() {
+        let header = "\u{feff}count,share,flag,text,at,day\r\n";
+        let rows = "7,0.5,true,\"a\"\"\n\",1970-01-01T00:00:01.500Z,1970-01-02\r\n,,,,,\r\n";
+        assert_eq!(String::from_utf8(file(Format::Csv)).unwrap(), [header, rows].concat());
+        let empty = Encoder::new(Format::Csv, COLUMNS).unwrap();
+        assert_eq!(empty.finish().unwrap(), header.as_bytes());
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! `/v1/exports`: tables as Parquet or NDJSON. Invariant: an export holds one part of its file in memory, and reads the
-//! next one only when its client has taken that. An export that fails on the way breaks its connection.
+//! `/v1/exports`: tables as Parquet, NDJSON or CSV. Invariant: an export holds one part of its file in memory, and
+//! reads the next one only when its client has taken that. An export that fails on the way breaks its connection.
 
 use std::io;
 use std::ops::Range;
@@ -55,8 +55,10 @@ impl FromQuery for TableQuery {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let from = parameters.parsed("from", time).unwrap_or_default();
         let to = parameters.parsed("to", time).unwrap_or(NO_END);
-        let format = parameters
-            .one_of("format", &[("ndjson", Format::Ndjson), ("parquet", Format::Parquet)]);
+        let format = parameters.one_of(
+            "format",
+            &[("ndjson", Format::Ndjson), ("parquet", Format::Parquet), ("csv", Format::Csv)],
+        );
         if to < from {
             parameters.mistake("to", "must not be before from");
         }
@@ -83,7 +85,8 @@ impl FromQuery for WithFlag {
 #[utoipa::path(get, path = "/v1/exports/questions", tag = "exports", operation_id = "exports_questions",
     params(Query<WithFlag>),
     responses((status = 200, description = "The table",
-        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
+        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
+            (String = "text/csv")))))]
 async fn questions(
     app: App,
     caller: Caller<JOBS_READ>,
@@ -98,7 +101,8 @@ async fn questions(
 #[utoipa::path(get, path = "/v1/exports/usage", tag = "exports", operation_id = "exports_usage",
     params(Query<TableQuery>),
     responses((status = 200, description = "The table",
-        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
+        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
+            (String = "text/csv")))))]
 async fn usage(
     app: App,
     caller: Caller<USAGE_READ>,
@@ -114,7 +118,8 @@ async fn usage(
 #[utoipa::path(get, path = "/v1/exports/audit", tag = "exports", operation_id = "exports_audit",
     params(Query<TableQuery>),
     responses((status = 200, description = "The table",
-        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
+        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
+            (String = "text/csv")))))]
 async fn audit(
     app: App,
     caller: Caller<AUDIT_READ>,
@@ -128,7 +133,8 @@ async fn audit(
 #[utoipa::path(get, path = "/v1/exports/jobs", tag = "exports", operation_id = "exports_jobs",
     params(Query<TableQuery>),
     responses((status = 200, description = "The table",
-        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
+        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
+            (String = "text/csv")))))]
 async fn jobs(app: App, caller: Caller<JOBS_READ>, Query(wanted): Query<TableQuery>) -> HttpResult {
     let table = tables::jobs(app.clone(), caller.tenant, wanted.times);
     for_tenant(&app, &caller, table, wanted.format).await
@@ -138,7 +144,8 @@ async fn jobs(app: App, caller: Caller<JOBS_READ>, Query(wanted): Query<TableQue
 #[utoipa::path(get, path = "/v1/exports/models", tag = "exports", operation_id = "exports_models",
     params(Query<TableQuery>, ("X-Tenant-Id" = Option<String>, Header, nullable = false, description = "It has no effect")),
     responses((status = 200, description = "The table",
-        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson")))))]
+        content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
+            (String = "text/csv")))))]
 async fn models(app: App, _: Operator, Query(wanted): Query<TableQuery>) -> HttpResult {
     app.check_protocol(ProtocolRange::FEED)?;
     respond(TenantId::CLUSTER, tables::models(app, wanted.times), wanted.format).await
@@ -164,6 +171,7 @@ async fn respond(tenant: TenantId, mut table: Table, format: Format) -> HttpResu
     encoder.add(table.pages.try_next().await?.unwrap_or_default());
     let (media_type, extension) = match format {
         Format::Ndjson => ("application/x-ndjson", "ndjson"),
+        Format::Csv => ("text/csv; charset=utf-8", "csv"),
         Format::Parquet => ("application/vnd.apache.parquet", "parquet"),
     };
     let disposition = format!("attachment; filename=\"{}.{extension}\"", table.name);
