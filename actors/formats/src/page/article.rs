@@ -113,6 +113,7 @@ fn restore_meaning(document: &Document, html: &str) -> Vec<Unread> {
     prepare::unfold(document);
     prepare::keep_notes(document);
     prepare::keep_prose(document);
+    prepare::join_sections(document);
     rewritten.unread
 }
 

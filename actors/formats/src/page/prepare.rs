@@ -76,6 +76,26 @@ pub(super) fn keep_prose(document: &Document) {
     }
 }
 
+/// Gives the content of the sections of a reference page to their parent. Readability would take the longest section
+/// for the article, and drop the short ones beside it.
+pub(super) fn join_sections(document: &Document) {
+    let headings = document.select("div[class$=section] > h2[id]:first-child");
+    let mut siblings: HashMap<_, Vec<NodeRef<'_>>> = HashMap::new();
+    for section in headings.nodes().iter().filter_map(NodeRef::parent) {
+        // A further class or attribute may hide the section, or mark it as furniture.
+        let is_plain =
+            section.attrs().len() == 1 && section.class().is_some_and(|class| !class.contains(' '));
+        if is_plain && !is_ambiguous(section) {
+            siblings.entry(section.parent().map(|parent| parent.id)).or_default().push(section);
+        }
+    }
+    for section in siblings.values().filter(|sections| sections.len() > 1).flatten() {
+        if let Some(child) = section.first_child() {
+            child.unwrap_node();
+        }
+    }
+}
+
 fn is_ambiguous(node: NodeRef<'_>) -> bool {
     [node.class(), node.id_attr()].iter().flatten().any(|names| {
         let names = names.to_ascii_lowercase();

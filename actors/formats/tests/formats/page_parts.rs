@@ -231,3 +231,13 @@ fn tables_keep_their_links_and_the_sentence_before_them() {
         assert!(content.contains(wanted), "{content}");
     }
 }
+
+#[test]
+fn a_reference_page_keeps_its_short_sections() {
+    let long = format!("<p>{PROSE}</p>").repeat(12);
+    let html = format!(
+        "<div><div class=section><h2 id=a>Winter</h2>{long}</div>\
+        <div class=option-section><h2 id=b>Feed</h2><p>Sets the sugar for each hive.</p></div></div>"
+    );
+    assert!(text(&html).ends_with("P | Feed | Sets the sugar for each hive."), "{}", text(&html));
+}
