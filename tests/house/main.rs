@@ -14,7 +14,7 @@ mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 43] = [
+const CRATES: [&str; 44] = [
     "protocol",
     "protocol/api",
     "protocol/boxed",
@@ -29,6 +29,7 @@ const CRATES: [&str; 43] = [
     "actors/fetch",
     "actors/formats",
     "actors/inference",
+    "actors/renderer",
     "actors/search",
     "actors/structure",
     "node",
