@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use blobs::Blobs;
-use fetch::extract::Extractor;
+use fetch::extract::{Extractor, Renderer};
 use fetch::outbound::Outbound;
 use formats::ocr::Tesseract;
 use futures::future::join_all;
@@ -80,6 +80,7 @@ pub struct SystemDeps {
     /// Directory of the search indexes.
     pub index_dir: PathBuf,
     pub signer: Signer,
+    pub renderer: Option<Renderer>,
     /// The program for OCR, if this node has it.
     pub tesseract: Option<Tesseract>,
     pub workloads: Workloads,
@@ -128,7 +129,8 @@ impl System {
         let identity = deps.host.peers().identity();
         let me = NodeInstance { node: identity.node, incarnation: identity.start.incarnation };
         deps.workers.follow(deps.host.map());
-        let extractor = Extractor::new(deps.outbox.outbound.clone());
+        let extractor =
+            Extractor::new(deps.outbox.outbound.clone()).with_renderer(deps.renderer.clone());
         let local_worker = deps.start_worker(me, extractor.clone());
         let scans = ScanRouter::new(
             &deps.host,

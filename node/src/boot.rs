@@ -50,7 +50,7 @@ use membership::{EntryRequest, Member};
 use peer_services::PeerServices;
 use settings::{
     backup_settings, blob_settings, cache_settings, erasure_settings, model_settings, outbox,
-    storage, tesseract, unless_zero,
+    renderer, storage, tesseract, unless_zero,
 };
 
 /// Most threads of the runtime for Raft and the peer port. It has one thread per two cores.
@@ -279,6 +279,7 @@ async fn start_actors(
         cache,
         index_dir: data.join("index"),
         signer,
+        renderer: renderer(config),
         tesseract: tesseract(config),
         workloads: crate::features::all().workloads(),
         outbox: outbox(config),

@@ -18,6 +18,7 @@ mod launched;
 mod readmit;
 mod recover;
 mod regions;
+mod rendering;
 mod restore;
 mod serve;
 mod settings;
@@ -41,6 +42,8 @@ enum Command {
     Dev(dev::Args),
     /// Run a node
     Serve(serve::Args),
+    /// Run the scripts of web pages for a node
+    Renderer(rendering::Args),
     #[command(flatten)]
     Client(cli::commands::Command),
     /// Look at the cluster and change it (operator)
@@ -81,6 +84,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
         Command::Dev(args) => dev::run(args, context.output).await,
         Command::Serve(args) => serve::run(args).await,
+        Command::Renderer(args) => rendering::run(args, context).await,
         Command::Client(command) => cli::commands::run(command, context).await,
         Command::Cluster(command) => cluster::run(command, &context.for_operator()).await,
         Command::Doctor(args) => doctor::run(args, &context.for_operator()).await,

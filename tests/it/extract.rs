@@ -4,6 +4,7 @@ mod admission;
 mod anno;
 mod crawls;
 mod manners;
+mod rendering;
 mod site;
 
 use anyhow::{Context, Result, ensure};

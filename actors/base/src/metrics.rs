@@ -40,6 +40,8 @@ pub struct ActorMetrics {
     pub task_failures: IntCounterVec,
     /// Attempts to deliver a message, by outcome: `delivered`, `failed`, or `dead` for the last failed one.
     pub outbox_attempts: IntCounterVec,
+    /// Pages sent to the renderer, by outcome.
+    pub renders: IntCounterVec,
     /// Results that this node sent to owners, by outcome: `committed`, or `refused` because another attempt was
     /// first, the job had ended, or the result was sent twice.
     pub task_results: IntCounterVec,
@@ -324,6 +326,7 @@ impl ActorMetrics {
             task_wait_seconds: timers("task_wait_seconds", "Time from ready to leased", "plan"),
             task_failures: counters("task_failures_total", "Failed attempts", "cause"),
             outbox_attempts: counters("outbox_attempts_total", "Attempts to deliver", "outcome"),
+            renders: counters("renders_total", "Pages sent to the renderer", "outcome"),
             task_results: counters("task_results_total", "Results sent to owners", "outcome"),
             proposal_seconds: timer("proposal_duration_seconds", "Time from proposal to outcome"),
             commands: counters("commands_proposed_total", "Commands proposed", "origin"),
@@ -375,6 +378,7 @@ impl ActorMetrics {
             Box::new(self.task_wait_seconds.clone()),
             Box::new(self.task_failures.clone()),
             Box::new(self.outbox_attempts.clone()),
+            Box::new(self.renders.clone()),
             Box::new(self.task_results.clone()),
             Box::new(self.jobs_completed.clone()),
             Box::new(self.proposal_seconds.clone()),

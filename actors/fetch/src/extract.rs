@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::extract::Format;
 use api::extract::{ContentNode, Extraction, PageLink, PageSource, TokenCounts};
+pub use api::extract::{Format, Render};
 use bytes::Bytes;
 use formats::ReadError;
 use formats::page::{self, Block, Kind, Page};
 use formats::process::Request;
 use protocol::{Digest, TenantId};
 use raft::boxed;
+use renderer::BROWSERS_MAX;
+pub use renderer::{RenderError, Renderer};
 
 use base::clock;
 use base::grant::Grant;
@@ -20,6 +22,7 @@ use crate::outbound::{Outbound, OutboundError, parse_url};
 use crate::parsers;
 
 mod fetch;
+mod rendering;
 pub mod robots;
 pub mod sitemap;
 pub mod spelling;
@@ -29,7 +32,9 @@ use fetch::Fetcher;
 /// Pages in the memory of this node at a time: of all tenants, and of one.
 const PAGES_MAX: usize = 32;
 const TENANT_PAGES_MAX: usize = 12;
-/// Longest wait for a place among these pages.
+/// Pages of one tenant that this node renders at a time.
+pub const TENANT_BROWSERS_MAX: usize = 2;
+/// Longest wait for a place among these pages, and for a browser.
 const WAIT_MAX: Duration = Duration::from_secs(8);
 
 /// Selects the output of an extraction.
@@ -68,6 +73,8 @@ pub enum ExtractError {
     Excluded,
     #[error(transparent)]
     Unreadable(ReadError),
+    #[error(transparent)]
+    Render(#[from] RenderError),
     #[error("the node has no capacity for another page")]
     Busy,
     #[error("the tenant uses its whole share of {pool}")]
@@ -98,9 +105,23 @@ impl ExtractError {
             Self::Robots | Self::RobotsStatus(_) => "robots",
             Self::Status(_) => "status",
             Self::RetryLater { cause, .. } => cause.reason(),
+            Self::Render(RenderError::Timeout | RenderError::Memory) => "render_limit",
+            Self::Render(RenderError::Crashed | RenderError::Navigation) => "render_failed",
+            Self::Render(
+                RenderError::Disabled | RenderError::Unavailable | RenderError::Privileged,
+            ) => "renderer_unavailable",
             Self::Duplicate => "duplicate",
             Self::Excluded => "excluded",
             Self::Unreadable(_) | Self::NoSitemap => "unreadable",
+        }
+    }
+}
+
+impl From<Busy> for ExtractError {
+    fn from(busy: Busy) -> Self {
+        match busy {
+            Busy::Share { pool, share } => Self::ShareUsed { pool, share },
+            Busy::Pool { .. } => Self::Busy,
         }
     }
 }
@@ -110,6 +131,8 @@ impl ExtractError {
 pub struct Extractor {
     fetcher: Arc<Fetcher>,
     places: Pool,
+    renderer: Option<Arc<Renderer>>,
+    browsers: Pool,
 }
 
 impl Extractor {
@@ -118,6 +141,24 @@ impl Extractor {
         Self {
             fetcher: Arc::new(Fetcher::new(outbound)),
             places: Pool::new("pages", PAGES_MAX, TENANT_PAGES_MAX),
+            renderer: None,
+            browsers: Pool::new("browsers", BROWSERS_MAX, TENANT_BROWSERS_MAX),
+        }
+    }
+
+    #[must_use]
+    pub fn with_renderer(self, renderer: Option<Renderer>) -> Self {
+        Self { renderer: renderer.map(Arc::new), ..self }
+    }
+
+    /// The option as this node applies it: without a renderer, `auto` is off and `true` is refused.
+    pub fn resolve(&self, render: Render) -> Result<Render, RenderError> {
+        if self.renderer.is_some() {
+            return Ok(render);
+        }
+        match render {
+            Render::Always => Err(RenderError::Disabled),
+            Render::Off | Render::Auto => Ok(Render::Off),
         }
     }
 
@@ -129,21 +170,33 @@ impl Extractor {
         url: &str,
         options: Options,
     ) -> Result<Extraction, ExtractError> {
+        self.url_rendered(grant, url, options, Render::Off).await
+    }
+
+    /// Like [`Self::url`], for a page whose scripts may have to run.
+    #[boxed]
+    pub async fn url_rendered(
+        &self,
+        grant: Grant,
+        url: &str,
+        options: Options,
+        render: Render,
+    ) -> Result<Extraction, ExtractError> {
+        let render = self.resolve(render)?;
         let _places = self.enter(grant.tenant()).await?;
         let page = match self.fetcher.get(grant, parse_url(url)?, options.uses_cache).await {
             Err(ExtractError::Outbound(OutboundError::Rate)) => return Err(ExtractError::Busy),
             page => page?,
         };
-        let media_type = page.content_type.clone().unwrap_or_default();
         let source = PageSource {
             url: Some(url.to_owned()),
-            final_url: Some(page.url.into()),
-            content_type: page.content_type,
+            final_url: Some(page.url.to_string()),
+            content_type: page.content_type.clone(),
             fetched_at: Some(clock::now().to_string()),
             not_modified: page.not_modified,
             ..PageSource::default()
         };
-        let mut extraction = parse(grant, page.body, media_type, source, options).await?;
+        let mut extraction = self.read(grant, &page, source, options, render).await?;
         if options.all_links && page.is_nofollow {
             extraction.links.clear();
         }
@@ -164,10 +217,7 @@ impl Extractor {
     }
 
     async fn enter(&self, tenant: TenantId) -> Result<Permit, ExtractError> {
-        self.places.take(tenant, 1, WAIT_MAX).await.map_err(|busy| match busy {
-            Busy::Share { pool, share } => ExtractError::ShareUsed { pool, share },
-            Busy::Pool { .. } => ExtractError::Busy,
-        })
+        Ok(self.places.take(tenant, 1, WAIT_MAX).await?)
     }
 }
 

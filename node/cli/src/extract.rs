@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use client::extract::{ExtractOptions, Format, Input, NewCrawl};
+use client::extract::{ExtractOptions, Format, Input, NewCrawl, Render};
 use formats::text::TextError;
 
 use crate::failure::Failure;
@@ -20,6 +20,9 @@ pub struct ExtractArgs {
     /// Most headings, paragraphs and other blocks [default: all]
     #[arg(long, env = "SKEP_MAX_NODES", value_name = "N")]
     max_nodes: Option<u32>,
+    /// Run the scripts of the page: true, false, or auto for a page that needs them
+    #[arg(long, env = "SKEP_RENDER", default_value = "false", value_parser = render)]
+    render: Render,
     #[command(flatten)]
     strict: Strict,
 }
@@ -62,8 +65,15 @@ fn format(text: &str) -> Result<Format, &'static str> {
     named.map(|&(_, format)| format).ok_or("must be one of markdown, text, nodes")
 }
 
+fn render(text: &str) -> Result<Render, &'static str> {
+    if text == "auto" {
+        return Ok(Render::Auto);
+    }
+    text.parse::<bool>().map(Render::from).map_err(|_| "must be true, false or auto")
+}
+
 pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure> {
-    let ExtractArgs { source, content: Content { format }, max_nodes, strict } = args;
+    let ExtractArgs { source, content: Content { format }, max_nodes, render, strict } = args;
     let output = context.output;
     let path = Path::new(&source);
     let name = source.clone();
@@ -82,7 +92,7 @@ pub async fn extract(args: ExtractArgs, context: &Context) -> Result<(), Failure
         Input::Html(html.map_err(failure)?.content)
     };
     let options = ExtractOptions { format, max_nodes, confidence: None };
-    let page = context.client()?.extract(&input, options).await?.body;
+    let page = context.client()?.extract_rendered(&input, options, render).await?.body;
     let mut report = Report::default();
     report.print(&name, &page.unread, output);
     let Some(content) = page.content.as_ref().filter(|_| !output.is_json()) else {

@@ -5,7 +5,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::routing::{get, post};
 use base::grant::Grant;
-use fetch::extract::{ExtractError, Format, Options};
+use fetch::extract::{ExtractError, Format, Options, Render, TENANT_BROWSERS_MAX};
 use futures::StreamExt as _;
 use pages::extract;
 use protocol::Digest;
@@ -39,7 +39,7 @@ const BROWSER_ROUTES: [&str; 8] = [
     "/anno/v1/workflow/parse",
     "/anno/v1/workflow/validate",
 ];
-const NO_BROWSER: &str = "skep does no browser automation: it fetches pages without running them";
+const NO_BROWSER: &str = "skep does no browser automation: it only reads pages";
 
 /// The operations of this module.
 pub(crate) fn operations() -> Operations {
@@ -72,6 +72,7 @@ struct Batch {
     max_nodes: usize,
     parallel: usize,
     uses_cache: bool,
+    render: Render,
 }
 
 request_schemas!(Fetch = "AnnoFetch");
@@ -107,6 +108,7 @@ impl Batch {
             max_nodes: inner.max_nodes.or(outer.max_nodes).unwrap_or(60),
             parallel: inner.parallel.or(outer.parallel).unwrap_or(3),
             uses_cache: inner.uses_cache.or(outer.uses_cache).unwrap_or(true),
+            render: inner.render.or(outer.render).unwrap_or_default(),
         })
     }
 
@@ -119,8 +121,8 @@ impl Batch {
     ) -> HttpResult {
         caller.check_size(self.urls.len(), body.bytes)?;
         let write = caller.idempotent_write(body);
-        let once =
-            IdempotentRequest::new(app, caller, body).demand(extract::demand(self.urls.len()));
+        let units = self.urls.len() * extract::units_max(app, self.render)?;
+        let once = IdempotentRequest::new(app, caller, body).demand(extract::demand(units));
         once.media_type(NDJSON)
             .respond(|grant| self.fetch(app, caller, grant, &write, arrange))
             .await
@@ -146,10 +148,16 @@ impl Batch {
         };
         let pages = futures::stream::iter(self.urls.clone()).map(|url| async move {
             let began = base::clock::now().0;
-            let page = app.system.extractor.url(grant, &url, options).await;
+            let page = app.system.extractor.url_rendered(grant, &url, options, self.render).await;
             (page.as_ref().map_or_else(failure, |page| events(page, began)), page)
         });
-        let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(self.parallel).unzip().await;
+        // A page that waited too long for a browser would fail the whole batch.
+        let parallel = if self.render.is_off() {
+            self.parallel
+        } else {
+            self.parallel.min(TENANT_BROWSERS_MAX)
+        };
+        let (events, pages): (Vec<_>, Vec<_>) = pages.buffered(parallel).unzip().await;
         // A stored response with this error would answer every repetition of the request.
         if let Some(busy) =
             pages.iter().filter_map(|page| page.as_ref().err()).find(|error| error.is_busy())
@@ -171,6 +179,7 @@ struct FetchOptions {
     max_nodes: Option<usize>,
     parallel: Option<usize>,
     uses_cache: Option<bool>,
+    render: Option<Render>,
 }
 
 impl FetchOptions {
@@ -179,16 +188,14 @@ impl FetchOptions {
             flag.about("Unless `false`, the server is only asked whether the page changed")
                 .boolean()
         });
-        let render = object.optional("render", |flag| flag.about("Only `false` works").boolean());
-        if render == Some(true) {
-            object.mistake("render", NO_BROWSER);
-        }
+        let render = object.optional("render", extract::render);
         object.unsupported("headers", "skep sends its own headers");
         object.unsupported("userAgent", "skep sends its own headers");
         Self {
             max_nodes: object.optional("maxNodes", |nodes| nodes.integer(1..=100)),
             parallel: object.optional("parallel", |pages| pages.integer(1..=5)),
             uses_cache,
+            render,
         }
     }
 }
@@ -253,7 +260,7 @@ fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
     let metadata = json!({
         "url": source.url, "finalUrl": source.final_url, "status": 200, "contentType": source.content_type,
         "fetchTimestamp": began_ms, "durationMs": base::clock::now().0.saturating_sub(began_ms),
-        "fromCache": source.not_modified, "rendered": false, "title": page.title,
+        "fromCache": source.not_modified, "rendered": source.rendered, "title": page.title,
     });
     let confidence = json!({"overallConfidence": page.confidence});
     let provenance = json!({

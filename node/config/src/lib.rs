@@ -198,6 +198,8 @@ pub struct Fetch {
     pub timeout_s: u16,
     pub max_mib: u16,
     pub host_rate: u32,
+    pub render_socket: String,
+    pub render_as_same_user: bool,
 }
 
 /// Delivery of callbacks.

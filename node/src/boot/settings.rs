@@ -9,6 +9,7 @@ use actors::{cache, erasure, models};
 use backup::BackupLocation;
 use base::node_keys::NodeKeys;
 use config::Config;
+use fetch::extract::Renderer;
 use fetch::outbound::{self, Outbound};
 use formats::ocr::{NoTesseract, Tesseract};
 use inference::process::Launch;
@@ -42,6 +43,12 @@ pub(super) fn outbox(config: &Config) -> Outbox {
         mailer: config.mail.mailer.clone(),
         dead_after: Duration::from_secs(config.outbox.dead_after_s.into()),
     }
+}
+
+pub(super) fn renderer(config: &Config) -> Option<Renderer> {
+    let socket = &config.fetch.render_socket;
+    let allows_same_user = config.fetch.render_as_same_user;
+    (!socket.is_empty()).then(|| Renderer { socket: socket.into(), allows_same_user })
 }
 
 pub(super) fn cache_settings(config: &Config, data: &Path, host: &NodeHost) -> cache::Settings {

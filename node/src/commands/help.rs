@@ -22,7 +22,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ("Signing in", &["signup", "login", "logout", "session", "password", "email", "second-factor"]),
     (
         "Operate a cluster",
-        &["serve", "init", "cluster", "operator-key", "model", "doctor", "config"],
+        &["serve", "renderer", "init", "cluster", "operator-key", "model", "doctor", "config"],
     ),
 ];
 

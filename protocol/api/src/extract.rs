@@ -3,6 +3,10 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+mod render;
+
+pub use render::{RENDERED_PAGE_UNITS, Render};
+
 /// The form of extracted content.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -47,6 +51,14 @@ pub struct Extraction {
     pub unread: Vec<super::files::Unread>,
 }
 
+impl Extraction {
+    /// The units of the meter `pages` that it costs.
+    #[must_use]
+    pub fn units(&self) -> u32 {
+        if self.source.rendered { RENDERED_PAGE_UNITS } else { 1 }
+    }
+}
+
 /// A block of the content, as plain text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ContentNode {
@@ -89,4 +101,7 @@ pub struct PageSource {
     pub fetched_at: Option<String>,
     /// Whether the server answered 304, so that the copy of an earlier request was read.
     pub not_modified: bool,
+    /// Whether the scripts of the page were run.
+    #[serde(default)]
+    pub rendered: bool,
 }

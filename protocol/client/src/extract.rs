@@ -1,6 +1,6 @@
 //! Client calls that extract the content of web pages and files, and that crawl sites.
 
-pub use api::extract::{Extraction, Format};
+pub use api::extract::{Extraction, Format, Render};
 use serde::Serialize;
 
 use crate::jobs::Submitted;
@@ -50,6 +50,8 @@ struct ExtractBody<'a> {
     input: &'a Input,
     #[serde(flatten)]
     options: ExtractOptions,
+    #[serde(skip_serializing_if = "Render::is_off")]
+    render: Render,
 }
 
 impl Client {
@@ -59,7 +61,17 @@ impl Client {
         input: &Input,
         options: ExtractOptions,
     ) -> Result<Answer<Extraction>, ClientError> {
-        let call = Call::post("/v1/extract").json(&ExtractBody { input, options })?;
+        self.extract_rendered(input, options, Render::Off).await
+    }
+
+    /// Like [`Self::extract`], for a URL whose scripts may have to run.
+    pub async fn extract_rendered(
+        &self,
+        input: &Input,
+        options: ExtractOptions,
+        render: Render,
+    ) -> Result<Answer<Extraction>, ClientError> {
+        let call = Call::post("/v1/extract").json(&ExtractBody { input, options, render })?;
         self.json(call.idempotency_key(new_idempotency_key())).await
     }
 

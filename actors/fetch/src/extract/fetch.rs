@@ -77,6 +77,21 @@ impl Fetcher {
         Ok(self.outbound.unpacked(self.get(grant, url, true).await?.body).await?)
     }
 
+    /// Sends a request if robots.txt allows it, without the cache, and follows no redirect.
+    pub(super) async fn send_once(
+        &self,
+        grant: Grant,
+        request: &Request<'_>,
+    ) -> Result<Response, ExtractError> {
+        let url = parse_url(request.url)?;
+        if !self.robots(grant, &url).await?.allows(&url) {
+            return Err(ExtractError::Robots);
+        }
+        let limit = self.outbound.timeout();
+        let response = timeout(limit, Box::pin(self.outbound.send_once(request))).await;
+        Ok(response.map_err(|_| OutboundError::Timeout(limit))??)
+    }
+
     async fn follow(
         &self,
         grant: Grant,

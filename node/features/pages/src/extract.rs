@@ -1,6 +1,6 @@
 //! `/v1/extract`: the main content of a page or a file, while the caller waits.
 
-use api::extract::{Extraction, Format};
+use api::extract::{Extraction, Format, Render};
 use axum::http::StatusCode;
 use base::grant::Grant;
 use fetch::extract::{ExtractError, Options};
@@ -34,7 +34,7 @@ pub fn operations() -> Operations {
 /// The page or file that a request names.
 #[derive(Debug)]
 enum Input {
-    Url(String),
+    Url(String, Render),
     Html(String),
     File(String),
 }
@@ -49,8 +49,12 @@ impl FromShape for Extract {
     const BODY_BYTES_MAX: usize = INPUT_BYTES_MAX;
 
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let render = object.optional("render", render).unwrap_or_default();
         // The inner option is `None` for a field that is present and wrong.
-        let url = object.optional("url", |item| Some(url(item).map(Input::Url)));
+        let url = object.optional("url", |item| Some(url(item).map(|url| Input::Url(url, render))));
+        if render == Render::Always && url.is_none() {
+            object.mistake("render", "needs url");
+        }
         let html =
             object.optional("html", |html| Some(html.text(1..=INPUT_BYTES_MAX).map(Input::Html)));
         let file = object.optional("file_id", |id| Some(id.text(1..=200).map(Input::File)));
@@ -86,6 +90,20 @@ pub fn url(item: Item<'_, '_>) -> Option<String> {
     item.example("https://site.example/page").parsed(parse_url).map(String::from)
 }
 
+/// Reads the option `render`.
+pub fn render(item: Item<'_, '_>) -> Option<Render> {
+    item.about("Runs the scripts of a page; `auto` only if it has no text without them")
+        .boolean_or(&[("auto", Render::Auto)])
+}
+
+/// The most units that a page can cost. Refuses `render: true` on a node without a renderer.
+pub fn units_max(app: &App, render: Render) -> Result<usize, Problem> {
+    match app.system.extractor.resolve(render) {
+        Ok(render) => Ok(render.units_max() as usize),
+        Err(error) => Err(Problem::invalid("/render", error.to_string())),
+    }
+}
+
 pub(super) fn format(item: Item<'_, '_>) -> Option<Format> {
     item.about("`markdown` if absent").one_of(Format::NAMES)
 }
@@ -101,6 +119,7 @@ async fn extract(app: App, caller: Caller<SCAN>, body: Json<Extract>) -> HttpRes
         return Err(Problem::scope_missing(Scope::JobsRead.name()));
     }
     caller.check_size(1, body.digests.bytes)?;
+    let units = if let Input::Url(_, render) = input { units_max(&app, render)? } else { 1 };
     let write = caller.idempotent_write(body.digests);
     let upload = if let Input::File(id) = &input { RecordKey::parse(id).ok() } else { None };
     let compute = async |grant| {
@@ -112,7 +131,7 @@ async fn extract(app: App, caller: Caller<SCAN>, body: Json<Extract>) -> HttpRes
         }
         Ok(response)
     };
-    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand(1));
+    let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand(units));
     once.respond(compute).await
 }
 
@@ -125,7 +144,9 @@ async fn page_of(
 ) -> Result<Extraction, Problem> {
     let extractor = &app.system.extractor;
     let (page, pointer) = match input {
-        Input::Url(url) => (extractor.url(grant, &url, options).await, "/url"),
+        Input::Url(url, render) => {
+            (extractor.url_rendered(grant, &url, options, render).await, "/url")
+        }
         Input::Html(html) => (
             extractor.bytes(grant, html.into(), "text/html; charset=utf-8", options).await,
             "/html",
@@ -169,7 +190,7 @@ pub async fn charge(
 ) -> Result<CommittedWrite, Problem> {
     let (billing, _held) = caller.billing(app);
     let tokens = pages.iter().map(|page| page.tokens.extracted).sum();
-    let pages = pages.len() as u32;
+    let pages: u32 = pages.iter().map(|page| page.units()).sum();
     let command = match app.check_protocol(ProtocolRange::BILLING) {
         Ok(()) => Command::Extract { pages, tokens, billing },
         Err(_) => Command::Scan { documents: pages, cached: Cached::default(), tokens, billing },

@@ -112,6 +112,14 @@ impl Draft {
         Some(true)
     }
 
+    pub(super) fn boolean_or<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
+        let word = Self::default();
+        let value = word.one_of(words);
+        let flag = ObjectBuilder::new().schema_type(Type::Boolean);
+        self.set(OneOfBuilder::new().item(flag).item(self.adopt(word)));
+        value
+    }
+
     pub(super) fn json(&self) -> Option<serde_json::Value> {
         self.set(ObjectBuilder::new().schema_type(SchemaType::AnyValue));
         Some(serde_json::Value::Null)

@@ -325,6 +325,17 @@ impl<'v> Item<'_, 'v> {
         Some(flag)
     }
 
+    /// A boolean, or one of these words.
+    pub fn boolean_or<T: Copy + From<bool>>(self, words: &[(&str, T)]) -> Option<T> {
+        if let Some(draft) = self.draft {
+            return draft.boolean_or(words);
+        }
+        if let Value::Bool(flag) = self.value {
+            return Some(flag.into());
+        }
+        self.one_of(words)
+    }
+
     /// An array with this number of items. All items are read, even after a bad one.
     pub fn list<T>(
         mut self,
