@@ -20,6 +20,8 @@ use crate::stage::{
     call, eventually, on_shared_nodes, on_three_nodes, same, text, unlimited_account,
 };
 
+mod sockets;
+
 const WITHIN: Duration = Duration::from_secs(120);
 /// Events that are written before each kill, and after the last one.
 const ROUND: u64 = 20;

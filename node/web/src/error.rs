@@ -12,7 +12,7 @@ mod scopes;
 pub use api::error::{InvalidField, Outcome};
 use api::whoami::TenantOfKey;
 use axum::body::Body;
-use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, SEC_WEBSOCKET_VERSION};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use base::shares::Busy;
@@ -83,6 +83,7 @@ struct More {
     retry_after_ms: Option<u64>,
     served: Option<Served>,
     close: bool,
+    websocket_version: Option<&'static str>,
     report: Option<serde_json::Value>,
 }
 
@@ -293,6 +294,13 @@ impl Problem {
         self
     }
 
+    /// Names the version with which a refused handshake can be repeated.
+    #[must_use]
+    pub fn websocket_version(mut self, version: &'static str) -> Self {
+        self.more.websocket_version = Some(version);
+        self
+    }
+
     /// Moves the pointers of the mistakes below a field of the body.
     #[must_use]
     pub fn within(mut self, field: &str) -> Self {
@@ -412,6 +420,9 @@ impl Problem {
         }
         if let Some(limited) = &self.more.limit {
             limited.announce(headers);
+        }
+        if let Some(version) = self.more.websocket_version {
+            headers.insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(version));
         }
         if self.more.close {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));

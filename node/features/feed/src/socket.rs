@@ -13,16 +13,19 @@ use axum::response::Response;
 use futures::{SinkExt as _, StreamExt as _};
 use serde::Serialize;
 use server::upgrade::{Connection, Upgrade};
+use tokio::io::AsyncWriteExt as _;
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
 use web::boxed;
 use web::error::{HttpResult, Problem};
 use web::headers::{mistake, single};
 
 use crate::Reader;
 
+const VERSION: &str = "13";
 /// The subprotocol that a response names. A browser needs one if it has offered any.
 const PROTOCOL: &str = "skep";
 /// Begins a subprotocol that carries a credential, because a browser cannot set a header.
@@ -64,11 +67,14 @@ impl Handshake {
         if !has(UPGRADE, "websocket") || !has(CONNECTION, "upgrade") {
             return Ok(None);
         }
-        if !has(SEC_WEBSOCKET_VERSION, "13") {
-            return Err(mistake(&SEC_WEBSOCKET_VERSION, "must be 13"));
+        if !has(SEC_WEBSOCKET_VERSION, VERSION) {
+            return Err(mistake(&SEC_WEBSOCKET_VERSION, "must be 13").websocket_version(VERSION));
         }
         let key = single(headers, &SEC_WEBSOCKET_KEY)?;
         let key = key.ok_or_else(|| mistake(&SEC_WEBSOCKET_KEY, "is missing"))?;
+        if !is_key(key) {
+            return Err(mistake(&SEC_WEBSOCKET_KEY, "must be 16 bytes in base64"));
+        }
         let names_protocol = has(SEC_WEBSOCKET_PROTOCOL, PROTOCOL);
         Ok(Some(Self { accept: derive_accept_key(key.as_bytes()), names_protocol }))
     }
@@ -107,6 +113,22 @@ impl Handshake {
         }
         response.body(Body::empty()).map_err(web::error::internal)
     }
+}
+
+fn is_key(text: &str) -> bool {
+    let is_digit = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/');
+    text.strip_suffix("==").is_some_and(|digits| digits.len() == 22 && digits.bytes().all(is_digit))
+}
+
+/// The code of RFC 6455, section 7.4.1; `None` if the connection itself has failed.
+fn close_code(error: &Error) -> Option<CloseCode> {
+    if matches!(error, Error::Capacity(_)) {
+        return Some(CloseCode::Size);
+    }
+    if matches!(error, Error::Utf8(_)) {
+        return Some(CloseCode::Invalid);
+    }
+    matches!(error, Error::Protocol(_)).then_some(CloseCode::Protocol)
 }
 
 fn words<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h str> + use<'h> {
@@ -156,11 +178,28 @@ impl Socket {
     #[boxed]
     pub async fn receive(&mut self) -> Option<axum::body::Bytes> {
         loop {
-            let message = self.0.next().await?.ok()?;
+            let message = match self.0.next().await? {
+                Ok(message) => message,
+                Err(error) => {
+                    let code = close_code(&error)?;
+                    // A client that does not read sees the end of its connection.
+                    let _ = tokio::time::timeout(CLOSE_WITHIN, self.fail(code)).await;
+                    return None;
+                }
+            };
             if message.is_text() || message.is_binary() {
                 return Some(message.into_data());
             }
         }
+    }
+
+    /// Ends the connection after a bad frame.
+    async fn fail(&mut self, code: CloseCode) -> Option<()> {
+        self.0.close(Some(CloseFrame { code, reason: "".into() })).await.ok()?;
+        let connection = self.0.get_mut();
+        connection.shutdown().await.ok()?;
+        // Unread bytes would reset the connection before the client has read the code.
+        tokio::io::copy(connection, &mut tokio::io::sink()).await.ok().map(drop)
     }
 
     /// Waits until the client has gone, and drops its messages.
