@@ -57,8 +57,8 @@ pub(crate) async fn position_of(
     app: &App,
     tenant: TenantId,
     name: &RecordKey,
-) -> Result<u64, Problem> {
-    Ok(app.find::<Consumer>(tenant, name.clone()).await?.map_or(0, |(consumer, _)| consumer.seq))
+) -> Result<Option<u64>, Problem> {
+    Ok(app.find::<Consumer>(tenant, name.clone()).await?.map(|(consumer, _)| consumer.seq))
 }
 
 /// Body of `PUT`.

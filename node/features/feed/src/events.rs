@@ -82,12 +82,13 @@ async fn list(
     head: RequestHead,
 ) -> HttpResult {
     let handshake = Handshake::of(&head.headers)?;
-    let mut after = match &wanted.consumer {
+    let stored = match &wanted.consumer {
         Some(name) => position_of(&app, caller.tenant, name).await?,
-        None => wanted.after.unwrap_or(0),
+        None => None,
     };
+    let mut after = stored.or(wanted.after).unwrap_or(0);
     if handshake.is_none() && !prefers(&head.headers, EVENT_STREAM) {
-        let mut response = page(&app, &caller, &wanted, after).await?;
+        let mut response = page(&app, &caller, &wanted, stored).await?;
         response.headers_mut().insert(VARY, HeaderValue::from_static("Accept"));
         return Ok(response);
     }
@@ -98,13 +99,22 @@ async fn list(
         after = event_stream::last_event(&head.headers)?;
     }
     let reader = Reader::open(app, &caller, head, wanted.selection, Some(after)).await?;
+    if stored.is_some() {
+        selection::check_kept(after, reader.dropped)?;
+    }
     match handshake {
         Some(handshake) => handshake.respond(|socket| socket.follow(reader, |event| event)),
         None => Ok(server_sent(reader, after)),
     }
 }
 
-async fn page(app: &App, caller: &Caller<JOBS_READ>, wanted: &FeedQuery, after: u64) -> HttpResult {
+async fn page(
+    app: &App,
+    caller: &Caller<JOBS_READ>,
+    wanted: &FeedQuery,
+    stored: Option<u64>,
+) -> HttpResult {
+    let after = stored.or(wanted.after).unwrap_or(0);
     let FeedQuery { selection, page, .. } = wanted;
     let cursors = app.cursors()?;
     let scope = caller.tenant.to_string();
@@ -120,6 +130,10 @@ async fn page(app: &App, caller: &Caller<JOBS_READ>, wanted: &FeedQuery, after: 
         current = Box::pin(current) => current?,
         Some(near) = Box::pin(selection::read_without_owner(app, caller, query)), if is_polling => near,
     };
+    if stored.is_some() {
+        // Unlike `after=0`, a stored 0 asks for every event.
+        selection::check_kept(position, fetched.value.page.dropped)?;
+    }
     if after > fetched.value.page.last {
         return Err(mistake("?after", "is the number of an event that has not happened"));
     }

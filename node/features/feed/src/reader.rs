@@ -36,6 +36,8 @@ pub struct Reader {
     selection: Selection,
     /// The number of the last event that was read or left out.
     position: u64,
+    /// The last event that was no longer kept when the stream began.
+    pub(crate) dropped: u64,
     has_more: bool,
     ready: VecDeque<FeedEvent>,
     end: watch::Receiver<u64>,
@@ -59,7 +61,7 @@ impl Reader {
         let query = selection.query(after.unwrap_or(u64::MAX), PAGE_EVENTS, PAGE_BYTES);
         let Visible { events, page } =
             selection::read_from(&app, caller, query, after.unwrap_or(u64::MAX)).await?;
-        let Page { position, has_more, last, .. } = page;
+        let Page { position, has_more, last, dropped, .. } = page;
         if after.is_some_and(|after| after > last) {
             return Err(Problem::malformed(format!(
                 "the stream cannot begin after an event that has not happened; the newest is {last}"
@@ -73,6 +75,7 @@ impl Reader {
             head,
             selection,
             position,
+            dropped,
             has_more,
             ready: events.into(),
             end,

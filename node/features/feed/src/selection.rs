@@ -61,12 +61,8 @@ pub(crate) async fn read(
     app.check_protocol(ProtocolRange::FEED)?;
     let position = Some(query.after).filter(|&after| query.ascending && after > 0);
     let mut fetched = app.fetch_with(reads::feed(caller.tenant, query), consistency).await?;
-    let dropped = fetched.value.dropped;
-    if position.is_some_and(|after| after < dropped) {
-        let detail = format!(
-            "the events up to {dropped} are no longer kept, or were lost in a restore; after={dropped} continues with the next one"
-        );
-        return Err(Problem::new(Code::Gone).detail(detail));
+    if let Some(after) = position {
+        check_kept(after, fetched.value.dropped)?;
     }
     let viewpoint = caller.viewpoint(app).await?;
     let mut documents = Documents { app, viewpoint: &viewpoint, seen: BTreeMap::new() };
@@ -81,6 +77,17 @@ pub(crate) async fn read(
         events.extend(is_seen.then(|| FeedEvent::of(seq, &entry, fetched.group)));
     }
     Ok(fetched.map(|page| Visible { events, page }))
+}
+
+/// 410 if a reader at this position has missed events.
+pub(crate) fn check_kept(after: u64, dropped: u64) -> Result<(), Problem> {
+    if after < dropped {
+        let detail = format!(
+            "the events up to {dropped} are no longer kept, or were lost in a restore; after={dropped} continues with the next one"
+        );
+        return Err(Problem::new(Code::Gone).detail(detail));
+    }
+    Ok(())
 }
 
 /// Reads a page for a stream. A feed only grows, so the replica on this node will do if it has reached the event
