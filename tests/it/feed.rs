@@ -21,6 +21,7 @@ use crate::stage::{
 };
 
 mod sockets;
+mod tokens;
 
 const WITHIN: Duration = Duration::from_secs(120);
 /// Events that are written before each kill, and after the last one.

@@ -28,6 +28,7 @@ use crate::json::BodyDigests;
 use crate::operations::Guards;
 
 mod attempts;
+pub mod feed_token;
 pub mod tokens;
 pub mod users;
 
@@ -85,6 +86,9 @@ impl Principal {
         if credential.starts_with(JWT_PREFIX) {
             return tokens::claimed_tenant(credential);
         }
+        if credential.starts_with(feed_token::PREFIX) {
+            return feed_token::Claims::open(app, credential).ok().map(|claims| claims.tenant);
+        }
         let issuer = users::Token::open(app, credential).ok().map(|token| token.api_key);
         keys::ApiKey::parse(issuer.as_deref().unwrap_or(credential)).ok().map(|key| key.tenant())
     }
@@ -122,6 +126,8 @@ impl Principal {
             Self::Operator(Box::new(Box::pin(operator_key(app, credential, guards)).await?))
         } else if text.starts_with(TOKEN_PREFIX) {
             Self::User(Box::pin(UserToken::of_issued(app, text)).await?)
+        } else if guards.admits_feed_token && text.starts_with(feed_token::PREFIX) {
+            Box::pin(feed_token::principal(app, text)).await?
         } else if text.starts_with(JWT_PREFIX) {
             Self::User(UserToken::of_session(app, text).await?)
         } else {

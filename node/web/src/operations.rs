@@ -34,6 +34,7 @@ pub struct Guards {
     pub(crate) right: Right,
     closed_by: &'static [Feature],
     pub(crate) admits_suspended: bool,
+    pub(crate) admits_feed_token: bool,
     pub(crate) needs_majority: bool,
     /// The description names parameters of the query, so the handler reads it.
     has_query: bool,
@@ -87,12 +88,19 @@ impl Guards {
         Self { needs_majority: false, ..self }
     }
 
+    /// It also takes a [token for the feed](crate::auth::feed_token).
+    #[must_use]
+    pub const fn with_feed_token(self) -> Self {
+        Self { admits_feed_token: true, ..self }
+    }
+
     const fn of(callers: Callers, right: Right) -> Self {
         Self {
             callers,
             right,
             closed_by: &[],
             admits_suspended: false,
+            admits_feed_token: false,
             needs_majority: true,
             has_query: false,
         }

@@ -43,6 +43,15 @@ impl Client {
         Feed { stream: Following::new(self, SILENCE_MAX), filter, last: after }
     }
 
+    /// A token that only reads the feed, for the URL of a browser. It lasts a day by default.
+    pub async fn create_feed_token(
+        &self,
+        ttl_s: Option<u64>,
+    ) -> Result<Answer<api::users::AccessToken>, ClientError> {
+        let call = Call::post("/v1/events/tokens").json(&json!({"ttl_s": ttl_s}))?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
     /// A page of the readers, by name.
     pub async fn consumers(
         &self,

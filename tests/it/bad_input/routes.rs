@@ -304,6 +304,7 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
             Guard::Tenant(Some(if method == "GET" { "keys:read" } else { "keys:write" }))
         }
         (_, "/v1/whoami") => Guard::Any,
+        (_, "/v1/events/tokens") => Guard::Tenant(Some("jobs:read")),
         (_, "/v1/usage" | "/v1/usage/days" | "/v1/keys/usage") => Guard::Tenant(Some("usage:read")),
         ("GET", path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:read")),
         (_, path) if path.starts_with("/v1/keys") => Guard::Tenant(Some("keys:write")),

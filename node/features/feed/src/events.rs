@@ -23,13 +23,17 @@ use crate::consumers::position_of;
 use crate::reader::Reader;
 use crate::selection::{self, Selection, Visible};
 use crate::socket::{Handshake, with_offered_credential};
+use crate::tokens;
 
 const LIST: &str = "/v1/events";
 /// A page must fit into a message between nodes with its last event.
 const PAGE_BYTES: u32 = 256 << 10;
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(list).layer(map_request(with_offered_credential)), Guards::READ)
+    let route = handler!(list)
+        .layer(map_request(with_offered_credential))
+        .layer(map_request(tokens::with_token));
+    Operations::new().with(route, Guards::READ.with_feed_token())
 }
 
 /// Query of the route.
@@ -48,6 +52,9 @@ impl FromQuery for FeedQuery {
         let after = parameters.integer("after", 0..=i64::MAX as u64);
         let consumer = parameters.parsed("consumer", RecordKey::parse);
         let since = parameters.parsed("since", time);
+        // A layer has made it the credential.
+        let _ = parameters.text("token");
+        parameters.about("token", "Instead of a header: a token of `POST /v1/events/tokens`");
         let page = Page::read(parameters);
         if after.is_some() && consumer.is_some() {
             parameters.mistake("consumer", "cannot be given together with after");

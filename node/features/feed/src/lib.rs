@@ -11,6 +11,7 @@ mod listeners;
 mod reader;
 mod selection;
 pub mod socket;
+mod tokens;
 
 pub use listeners::Listeners;
 pub use reader::Reader;
@@ -31,5 +32,8 @@ pub fn declaration() -> Declaration {
 }
 
 fn operations() -> Operations {
-    Operations::new().merge(events::operations()).merge(consumers::operations())
+    Operations::new()
+        .merge(events::operations())
+        .merge(consumers::operations())
+        .merge(tokens::operations())
 }

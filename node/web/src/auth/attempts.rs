@@ -10,7 +10,7 @@ use protocol::audit::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use protocol::keys::{ApiKey, is_admin_key};
 
 use super::users::Token;
-use super::{Principal, tokens};
+use super::{Principal, feed_token, tokens};
 use crate::app::App;
 use crate::context::Context;
 use crate::error::{Code, Problem};
@@ -63,6 +63,11 @@ impl Attempt<'_> {
     /// A token proves its origin. A key does not, so it counts once unless this node has accepted it before.
     fn note_refusal(&self) {
         let is_key = self.is_key();
+        if feed_token::Claims::open(self.app, self.credential.expose()).is_ok() {
+            // Its refusal on another route must not be repeated on the feed.
+            self.context.excuse_failure();
+            return;
+        }
         if !is_key && !self.is_genuine_token() {
             return;
         }
