@@ -125,3 +125,6 @@ export const axe = () => readFileSync(packages.resolve('axe-core/axe.min.js'), '
 
 /** An authenticator app that has read an `otpauth://` link. */
 export const authenticator = (link) => packages('otpauth').URI.parse(link);
+
+/** The `EventSource` of npm. */
+export const npmEventSource = async () => (await import(packages.resolve('eventsource'))).EventSource;

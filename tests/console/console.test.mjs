@@ -8,6 +8,7 @@ import { until } from './cluster.mjs';
 import { redline } from './documents.mjs';
 import './features.mjs';
 import './layout.mjs';
+import { OUTAGE_MS, readThroughOutage } from './outage.mjs';
 import { NASTY, WAIT_MS, cluster, goTo, heading, linkOf, open } from './shared.mjs';
 
 const PICTURE = 'Content-Type: image/gif; name=scan.gif\nContent-Transfer-Encoding: base64\n\nR0lGODlhAQABAAAAADs=';
@@ -264,3 +265,5 @@ test(
     await tab.context().close();
   },
 );
+
+test('an EventSource gets each event once through a lost majority', { timeout: OUTAGE_MS + 120_000 }, readThroughOutage);

@@ -4,9 +4,10 @@ use std::convert::Infallible;
 
 use api::feed::{FeedEvent, FeedPage};
 use axum::body::{Body, Bytes};
+use axum::extract::Request;
 use axum::http::HeaderValue;
-use axum::http::header::VARY;
-use axum::middleware::map_request;
+use axum::http::header::{CACHE_CONTROL, UPGRADE, VARY};
+use axum::middleware::{Next, from_fn, map_request};
 use axum::response::Response;
 use protocol::records::RecordKey;
 use protocol::webhooks::EVENTS;
@@ -28,12 +29,29 @@ use crate::tokens;
 const LIST: &str = "/v1/events";
 /// A page must fit into a message between nodes with its last event.
 const PAGE_BYTES: u32 = 256 << 10;
+/// No empty line follows, because some clients would take it for an event without an id.
+const RETRY: &str = "retry: 1000\n";
 
 pub(crate) fn operations() -> Operations {
     let route = handler!(list)
         .layer(map_request(with_offered_credential))
-        .layer(map_request(tokens::with_token));
+        .layer(map_request(tokens::with_token))
+        .layer(from_fn(retry_in_outage));
     Operations::new().with(route, Guards::READ.with_feed_token())
+}
+
+/// An `EventSource` gives up for good at any status but 200. The standard makes it send `Cache-Control: no-cache`. Other
+/// clients keep the status, with which they choose another node.
+async fn retry_in_outage(request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    let is_stream = prefers(headers, EVENT_STREAM) && !headers.contains_key(UPGRADE);
+    let is_uncached = headers.get(CACHE_CONTROL).is_some_and(|value| value == "no-cache");
+    let is_event_source = is_stream && (is_uncached || tokens::in_url(&request).is_some());
+    let response = next.run(request).await;
+    if is_event_source && response.status().is_server_error() {
+        return event_stream::of(Body::from(RETRY));
+    }
+    response
 }
 
 /// Query of the route.
