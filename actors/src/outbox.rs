@@ -194,7 +194,8 @@ impl Outbox {
         ];
         let request =
             Request { url: &receiver.url, headers, body: Some(body.into()), reads_body: false };
-        let sent = tokio::time::timeout(receiver.timeout(), self.outbound.send(&request)).await;
+        let sending = self.outbound.send_with_secrets(&request, &receiver.headers);
+        let sent = tokio::time::timeout(receiver.timeout(), sending).await;
         let sent = sent.map_err(|_| "the receiver did not answer in time")?;
         sent.map_err(|error| error.to_string())
     }

@@ -1,6 +1,8 @@
 //! Webhooks: URLs of a tenant that get chosen events through the outbox. The state machine finds them by their index
 //! entries and never reads their bodies.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
@@ -64,6 +66,9 @@ pub struct Webhook {
     pub events: Vec<RecordKey>,
     /// Encrypted, because operators can export records.
     pub sealed_secret: String,
+    /// The encrypted values of the headers that each message has, by their names in lower case.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sealed_headers: BTreeMap<String, String>,
     /// The reason, while the webhook is paused.
     pub paused: Option<String>,
     /// Set by a rotation with an overlap.

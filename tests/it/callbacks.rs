@@ -21,6 +21,7 @@ use crate::stage::{
     skipped, text,
 };
 
+mod headers;
 mod manners;
 mod watches;
 mod webhooks;

@@ -85,7 +85,7 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Request<'a> {
     pub url: &'a str,
-    pub headers: Vec<(&'static str, String)>,
+    pub headers: Vec<(&'a str, String)>,
     pub body: Option<Bytes>,
     /// Whether the caller needs the body of the response.
     pub reads_body: bool,
@@ -203,8 +203,20 @@ impl Outbound {
     /// Sends a request. A `POST` follows only the redirects that keep its body, and never from TLS to plain HTTP.
     #[boxed]
     pub async fn send(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
+        self.send_with_secrets(request, &[]).await
+    }
+
+    /// Like [`Self::send`], with headers that no redirect takes to another origin.
+    #[boxed]
+    pub async fn send_with_secrets(
+        &self,
+        request: &Request<'_>,
+        secrets: &[(String, String)],
+    ) -> Result<Response, OutboundError> {
         let limit = self.0.settings.timeout;
-        timeout(limit, self.follow(request)).await.map_err(|_| OutboundError::Timeout(limit))?
+        timeout(limit, self.follow(request, secrets))
+            .await
+            .map_err(|_| OutboundError::Timeout(limit))?
     }
 
     /// Sends a request to a URL that the operator has set, so any address is allowed, and follows no redirect. Returns
@@ -267,11 +279,26 @@ impl Outbound {
         coding::decode(body, codings, self.0.settings.bytes_max).await
     }
 
-    async fn follow(&self, request: &Request<'_>) -> Result<Response, OutboundError> {
+    async fn follow(
+        &self,
+        request: &Request<'_>,
+        mut secrets: &[(String, String)],
+    ) -> Result<Response, OutboundError> {
         let mut url = request.url.to_owned();
         for _ in 0..=REDIRECTS_MAX {
-            let response = self.send_to(&url, request).await?;
+            let mut hop = Request {
+                headers: request.headers.clone(),
+                body: request.body.clone(),
+                ..*request
+            };
+            for (name, value) in secrets {
+                hop.headers.push((name.as_str(), value.clone()));
+            }
+            let response = self.send_to(&url, &hop).await?;
             let Some(next) = response.redirect else { return Ok(response) };
+            if next.origin() != parse_url(&url)?.origin() {
+                secrets = &[];
+            }
             url = next.into();
         }
         Err(OutboundError::Redirects)

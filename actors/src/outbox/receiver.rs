@@ -42,6 +42,8 @@ pub fn seal(pepper: &Pepper, tenant: TenantId, key: &[u8]) -> Option<String> {
 /// The other end of one attempt.
 pub(super) struct Receiver {
     pub(super) url: String,
+    /// The secret headers of a webhook, decrypted.
+    pub(super) headers: Vec<(String, String)>,
     /// The current key, and during the overlap of a rotation also the previous one.
     keys: Vec<Vec<u8>>,
     /// With the version of its record.
@@ -65,7 +67,12 @@ impl Receiver {
         let pepper = Pepper::new(&map.secrets.pepper);
         let Some(id) = message.webhook() else {
             let key = callback_key(&pepper, tenant, &message.url);
-            return Ok(Self { url: message.url.clone(), keys: vec![key], webhook: None });
+            return Ok(Self {
+                url: message.url.clone(),
+                headers: Vec::new(),
+                keys: vec![key],
+                webhook: None,
+            });
         };
         let view = owned.group.view();
         let record = view.records.get(tenant, &RecordId::of::<Webhook>(Webhook::key_of(id)));
@@ -80,7 +87,13 @@ impl Receiver {
         let previous = webhook.previous.as_ref().filter(|old| owned.clock.now() < old.expires_at);
         let mut keys = vec![key];
         keys.extend(previous.and_then(|old| unseal(&pepper, tenant, &old.sealed_secret)));
-        Ok(Self { url: webhook.url.clone(), keys, webhook: Some((webhook, version)) })
+        let mut headers = Vec::new();
+        for (name, sealed) in &webhook.sealed_headers {
+            let value = unseal(&pepper, tenant, sealed).and_then(|it| String::from_utf8(it).ok());
+            let value = value.ok_or_else(|| failed("a header cannot be decrypted", None))?;
+            headers.push((name.clone(), value));
+        }
+        Ok(Self { url: webhook.url.clone(), headers, keys, webhook: Some((webhook, version)) })
     }
 
     /// The value of `webhook-signature`: one signature for each key.

@@ -1,5 +1,7 @@
 //! `skep webhook`: webhooks and their deliveries.
 
+use std::collections::BTreeMap;
+
 use client::all_pages;
 use client::webhooks::{NewWebhook, Rotation};
 
@@ -55,6 +57,14 @@ pub enum Command {
         #[arg(long, env = "SKEP_WEBHOOK_OVERLAP", value_name = "SECONDS")]
         overlap: Option<u64>,
     },
+    /// Replace the secret headers of a webhook
+    Headers {
+        /// The webhook
+        id: u32,
+        /// A JSON file with an object of names and values
+        #[arg(value_name = "FILE", value_parser = read_headers)]
+        headers: BTreeMap<String, String>,
+    },
     /// Delete a webhook
     Delete {
         /// The webhook
@@ -91,6 +101,10 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             let rotated = client.rotate_webhook(id, &rotation).await?;
             output.items(&[rotated.body], &["id", "secret", "previous_secret_expires_at"])?;
         }
+        Command::Headers { id, headers } => {
+            client.put_webhook_headers(id, &headers).await?;
+            output.note("the headers are replaced");
+        }
         Command::Delete { id } => {
             client.delete_webhook(id).await?;
             output.note("the webhook is deleted");
@@ -100,4 +114,10 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Secrets come from a file, because other users of the machine can read arguments.
+fn read_headers(path: &str) -> Result<BTreeMap<String, String>, String> {
+    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
+    serde_json::from_slice(&bytes).map_err(|_| "must have a JSON object of texts".to_owned())
 }

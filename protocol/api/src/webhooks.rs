@@ -15,6 +15,9 @@ pub struct Webhook {
     /// Without its query, which may contain a secret.
     pub url: String,
     pub events: Vec<String>,
+    /// The names of its secret headers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub header_names: Vec<String>,
     /// `active` or `paused`.
     pub status: String,
     pub pause_reason: Option<String>,
@@ -85,6 +88,7 @@ impl Resource for protocol::webhooks::Webhook {
             url: without_query(&self.url),
             events: self.events.iter().map(RecordKey::to_string).collect(),
             status: if self.paused.is_some() { "paused" } else { "active" }.to_owned(),
+            header_names: self.sealed_headers.into_keys().collect(),
             pause_reason: self.paused,
             secret: None,
             owner: self.owner.map(|user| user.name.to_string()),

@@ -1,5 +1,7 @@
 //! Client calls for webhooks and their deliveries.
 
+use std::collections::BTreeMap;
+
 pub use api::webhooks::{DeletedWebhook, Webhook, WebhookDelivery};
 use serde::Serialize;
 
@@ -85,6 +87,17 @@ impl Client {
     ) -> Result<Answer<Webhook>, ClientError> {
         let call = Call::post(WEBHOOKS).segment(id.to_string()).segment("rotate");
         self.json(call.json(rotation)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Replaces all of its secret headers.
+    pub async fn put_webhook_headers(
+        &self,
+        id: u32,
+        headers: &BTreeMap<String, String>,
+    ) -> Result<Answer<Webhook>, ClientError> {
+        let call = Call::put(WEBHOOKS).segment(id.to_string()).segment("headers");
+        let body = serde_json::json!({"headers": headers});
+        self.json(call.json(&body)?.idempotency_key(new_idempotency_key())).await
     }
 
     pub async fn delete_webhook(&self, id: u32) -> Result<Answer<DeletedWebhook>, ClientError> {

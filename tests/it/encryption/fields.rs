@@ -17,7 +17,7 @@ use crate::sso::provider::Provider;
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
-const REFUSING: [&str; 12] = [
+const REFUSING: [&str; 13] = [
     "POST /apfa/api/billing/checkout",
     "POST /openai/v1/embeddings",
     "POST /openai/v1/rerank",
@@ -30,6 +30,7 @@ const REFUSING: [&str; 12] = [
     "POST /v1/schedules/{id}/backfill",
     "POST /v1/webhooks/{id}/rotate",
     "PUT /apfa/conversations/{name}/messages/{id}/feedback",
+    "PUT /v1/webhooks/{id}/headers",
 ];
 
 pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {

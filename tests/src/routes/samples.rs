@@ -112,6 +112,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"title": "Rent…"})
         }
         "POST /v1/webhooks" => json!({"url": "$site/callback", "events": ["job.completed"]}),
+        "PUT /v1/webhooks/{id}/headers" => json!({"headers": {"Authorization": "Bearer token"}}),
         "POST /v1/analyses" => {
             json!({"type": "threat", "source": "web", "data": {"payload": "A…"}})
         }

@@ -31,7 +31,10 @@ use web::query::{Keyed, Page, Query, Read, Segments};
 use crate::outbox::{list_messages, retry_message};
 use crate::webhook_rights::{check_control, check_events};
 
+mod headers;
 pub(crate) mod portable;
+
+use headers::Headers;
 
 const OVERLAP_S_DEFAULT: u64 = 86_400;
 const OVERLAP_S_MAX: u64 = 7 * 86_400;
@@ -48,6 +51,7 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(deliveries), Guards::READ)
         .with(handler!(retry), Guards::closed_by(&[Feature::Webhooks]))
         .with(handler!(retry_delivery), Guards::closed_by(&[Feature::Webhooks]))
+        .merge(headers::operations())
 }
 
 /// The last id that a tenant's webhook got.
@@ -68,6 +72,7 @@ impl Collection for LastId {
 struct Create {
     url: String,
     events: Vec<RecordKey>,
+    headers: Headers,
     key: Option<Vec<u8>>,
 }
 
@@ -83,7 +88,8 @@ impl FromShape for Create {
             events.list(1..=EVENTS.len(), |event| event.one_of(&words).map(RecordKey::constant))
         });
         let key = object.optional("secret", secret);
-        Some(Self { url: url?.into(), events: events?, key })
+        let headers = object.optional("headers", Headers::read).unwrap_or_default();
+        Some(Self { url: url?.into(), events: events?, headers, key })
     }
 }
 
@@ -138,7 +144,7 @@ impl NewSecret {
     responses((status = 201, description = "The webhook with its secret", body = api::webhooks::Webhook)))]
 async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
-    let Create { url, events, key } = body.value;
+    let Create { url, events, headers, key } = body.value;
     app.check_url("/url", &url).await?;
     let NewSecret { text, sealed } = NewSecret::new(&app, caller.tenant, key)?;
     let unnumbered = Webhook {
@@ -146,6 +152,7 @@ async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> Htt
         url,
         events,
         sealed_secret: sealed,
+        sealed_headers: headers.seal(&app, caller.tenant)?,
         paused: None,
         previous: None,
         owner: caller.person(&app).await?,

@@ -261,6 +261,7 @@ fn a_webhook_gets_its_events_in_order_and_its_history_expires() {
         url: String::new(),
         events,
         sealed_secret: String::new(),
+        sealed_headers: Default::default(),
         paused: None,
         previous: None,
         owner: None,

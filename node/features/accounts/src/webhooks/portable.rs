@@ -15,6 +15,7 @@ pub(crate) fn kinds() -> [Kind; 2] {
 
 fn remove_secrets(webhook: &mut Webhook) {
     webhook.sealed_secret.clear();
+    webhook.sealed_headers.clear();
     webhook.previous = None;
 }
 
@@ -28,6 +29,7 @@ fn check(webhook: &mut Webhook, import: &mut ImportContext<'_>) -> Result<(), Pr
     import.needs(LastId::default().key(), move |last: &LastId| (1..=last.0).contains(&id));
     webhook.sealed_secret = NewSecret::new(import.app, import.tenant, None)?.sealed;
     webhook.previous = None;
+    webhook.sealed_headers.clear();
     webhook.paused = Some("imported: rotate its secret, then resume it".to_owned());
     Ok(())
 }
