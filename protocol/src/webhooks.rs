@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Time;
 use crate::documents::EVENT_TYPES;
+use crate::keys::Scope;
 use crate::outbox::{AUDIT_RECORDED, WebhookId};
 use crate::people::UserId;
 use crate::records::{Collection, IndexEntry, RecordKey};
@@ -28,8 +29,13 @@ pub const INCIDENT_ESCALATED: &str = "incident.escalated";
 pub const INCIDENT_ACKNOWLEDGED: &str = "incident.acknowledged";
 pub const INCIDENT_EXPECTED: &str = "incident.expected";
 pub const INCIDENT_CLOSED: &str = "incident.closed";
+pub const PLAN_CHANGED: &str = "plan.changed";
+pub const FLAG_CHANGED: &str = "flag.changed";
+/// The events of users and keys, which need the scope `keys:read`.
+pub const OF_CREDENTIALS: [&str; 6] =
+    ["user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted"];
 /// The events that a webhook can choose. All but the last are also in the feed.
-pub const EVENTS: [&str; 24] = [
+pub const EVENTS: [&str; 32] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -53,10 +59,27 @@ pub const EVENTS: [&str; 24] = [
     INCIDENT_ACKNOWLEDGED,
     INCIDENT_EXPECTED,
     INCIDENT_CLOSED,
+    OF_CREDENTIALS[0],
+    OF_CREDENTIALS[1],
+    OF_CREDENTIALS[2],
+    OF_CREDENTIALS[3],
+    OF_CREDENTIALS[4],
+    OF_CREDENTIALS[5],
+    PLAN_CHANGED,
+    FLAG_CHANGED,
     AUDIT_RECORDED,
 ];
 /// The number of events in this list that are older than the feed.
 const EARLIER_EVENTS: usize = 11;
+
+/// The scope that the reader of an event of a user, a key or a plan needs. Every caller may read flags.
+#[must_use]
+pub fn scope_of_account_event(kind: &str) -> Option<Scope> {
+    if OF_CREDENTIALS.contains(&kind) {
+        return Some(Scope::KeysRead);
+    }
+    (kind == PLAN_CHANGED).then_some(Scope::UsageRead)
+}
 
 /// A webhook as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -95,6 +118,12 @@ impl Webhook {
     /// The protocol version that its events need.
     #[must_use]
     pub fn protocol(&self) -> u16 {
+        let is_of_account = |kind: &str| {
+            OF_CREDENTIALS.contains(&kind) || [PLAN_CHANGED, FLAG_CHANGED].contains(&kind)
+        };
+        if self.events.iter().any(|event| is_of_account(event.as_str())) {
+            return ProtocolRange::SITES;
+        }
         if self.events.iter().any(|event| event.as_str().starts_with("incident.")) {
             return ProtocolRange::INCIDENTS;
         }

@@ -17,6 +17,7 @@ use protocol::{
     Proposal, Refusal, Reply, TenantId, Time,
 };
 
+mod account_events;
 mod admission;
 pub mod audit;
 pub(crate) mod base;

@@ -20,6 +20,7 @@ use crate::stage::{
     call, eventually, on_shared_nodes, on_three_nodes, same, text, unlimited_account,
 };
 
+mod accounts;
 mod sockets;
 mod tokens;
 

@@ -160,7 +160,7 @@ async fn every_credential_is_relayed(
     let upload =
         call(cluster, 2, key, "POST", "/v1/uploads", Some(&json!({"file_count": 1}))).await?.text();
     ensure!(upload.contains("\"http://"), "{upload}");
-    let mut socket = crate::feed::socket(&url, "/v1/events?after=0", key).await?;
+    let mut socket = crate::feed::socket(&url, "/v1/events?types=document.created", key).await?;
     ensure!(socket.next().await.context("no event")??.to_text()?.contains("document"));
 
     // The region sees the address of the client, and no header of the client can replace it.

@@ -3,12 +3,12 @@
 //! The owner does this for every command, so no route, facade or sign-in can leave a change out. Its replica has
 //! the state before the change: a transaction on these records is refused if they have changed since they were read.
 
-use protocol::audit::details::{Detail, NEW_KEY};
+use protocol::audit::details::{Action, Detail, NEW_KEY};
 use protocol::documents::{Access, Document, Policy};
 use protocol::keys::{self, Scopes};
 use protocol::people::{Role, SignInRules, User, UserGroup, UserId};
 use protocol::records::{Collection, RecordId, Write};
-use protocol::{Command, TenantId, Time};
+use protocol::{Command, TenantId, Time, tenants};
 use raft::state_machine::StateMachine;
 
 /// A record that gives rights.
@@ -30,8 +30,21 @@ pub(crate) fn of_command(view: &StateMachine, command: &Command, now: Time) -> V
     if let Command::Key(tenant, command) = command {
         return of_key(view, *tenant, command, now);
     }
+    if let Command::Tenant(_, command) = command {
+        return Vec::from_iter(of_plan(command));
+    }
     let Command::Transact(tenant, transaction) = command else { return Vec::new() };
     transaction.writes.iter().filter_map(|write| of_write(view, *tenant, write)).collect()
+}
+
+/// The same plan counts too, because its overrides may be new.
+fn of_plan(command: &tenants::Command) -> Option<Detail> {
+    use tenants::Command::{Bound, SetPlan, WithAddresses};
+    if let Bound { change, .. } | WithAddresses { change, .. } = command {
+        return of_plan(change);
+    }
+    let SetPlan { plan, .. } = command else { return None };
+    Some(Detail::of(Action::Changed, format!("plan:{}", plan.name())))
 }
 
 fn of_write(view: &StateMachine, tenant: TenantId, write: &Write) -> Option<Detail> {

@@ -19,7 +19,8 @@ pub const MARK: [u8; 8] = [0xde; 8];
 #[schema(as = AuditDetail)]
 pub struct Detail {
     pub action: Action,
-    /// `user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME` or `sign_in:rules`.
+    /// `user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME`, `plan:NAME` or
+    /// `sign_in:rules`.
     pub target: String,
     /// The role of a user, the scopes of a role or a key, the access of a document, or the rules of a collection.
     pub before: Vec<String>,

@@ -260,6 +260,7 @@ pub(super) fn append_call(
         return false;
     }
     settle_details(&mut request_info.details, applied);
+    super::account_events::publish(machine, tenant, &request_info.details);
     let (status, code) = status_and_code(&applied.outcome, request_info.status);
     let response = match codec::encode(&applied.outcome) {
         Ok(bytes) => Digest::of(&bytes),

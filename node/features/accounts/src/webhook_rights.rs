@@ -4,7 +4,7 @@ use protocol::documents::EVENT_TYPES;
 use protocol::keys::Scope;
 use protocol::outbox::{AUDIT_RECORDED, WebhookId};
 use protocol::records::RecordKey;
-use protocol::webhooks::Webhook;
+use protocol::webhooks::{Webhook, scope_of_account_event};
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
@@ -18,6 +18,13 @@ pub(crate) async fn check_events(
     let has_audit = events.iter().any(|event| event.as_str() == AUDIT_RECORDED);
     if has_audit && !caller.scopes().has(Scope::AuditRead) {
         return Err(Problem::scope_missing(Scope::AuditRead.name()));
+    }
+    for event in events {
+        if let Some(scope) = scope_of_account_event(event.as_str())
+            && !caller.scopes().has(scope)
+        {
+            return Err(Problem::scope_missing(scope.name()));
+        }
     }
     if events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
         // A webhook also gets the events of restricted documents.

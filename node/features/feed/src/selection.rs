@@ -13,7 +13,9 @@ use protocol::outbox::Event;
 use protocol::people::Reader;
 use protocol::records::{Collection as _, RecordId};
 use protocol::versions::ProtocolRange;
-use protocol::webhooks::{INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED, USAGE_THRESHOLD};
+use protocol::webhooks::{
+    INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED, USAGE_THRESHOLD, scope_of_account_event,
+};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
 use web::error::{Code, Problem};
@@ -70,6 +72,8 @@ pub(crate) async fn read(
     for (seq, entry) in std::mem::take(&mut fetched.value.entries) {
         let is_seen = if let Event::Document(event) = &entry.event {
             documents.shows(event).await?
+        } else if let Some(scope) = scope_of_account_event(&entry.event.kind()) {
+            caller.scopes().has(scope)
         } else {
             caller.scopes().has(Scope::UsageRead)
                 || !OF_MONEY.contains(&entry.event.kind().as_str())

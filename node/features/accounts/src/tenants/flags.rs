@@ -11,8 +11,10 @@ use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::features::{Feature, Flag, Flags};
 use protocol::operators::Right;
+use protocol::outbox::Event;
 use protocol::records::{Collection, IndexEntry, RecordId, RecordKey, Transaction, Write};
 use protocol::versions::ProtocolRange;
+use protocol::webhooks::FLAG_CHANGED;
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, Operator};
@@ -321,6 +323,10 @@ async fn commit(
         let writes = vec![Write::put(&entry).map_err(internal)?, Write::Delete(oldest)];
         let mut transaction = Transaction { checks, writes, ..Transaction::default() };
         transaction.replace(&flags, read).map_err(internal)?;
+        if before != flag && app.check_protocol(ProtocolRange::SITES).is_ok() {
+            let event = Event::new(FLAG_CHANGED, &serde_json::json!({"name": name.as_str()}));
+            transaction.writes.push(Write::Publish(event.map_err(internal)?));
+        }
         Ok((transaction, entry.version))
     };
     app.commit_for_operator(tenant, write, decide).await
