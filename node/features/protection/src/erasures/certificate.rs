@@ -20,7 +20,7 @@ use super::record::Erasure;
 const REMAINS: [&str; 4] = [
     "jobs, schedules and analyses, with the texts that were sent to them",
     "incidents and their sources, with log lines and addresses",
-    "ids of documents and names of users in the audit and in this erasure",
+    "ids of documents and names of users in the audit, in events and in this erasure",
     "other uploads and documents with the same content",
 ];
 /// The data that the erasure of a user keeps in addition.
