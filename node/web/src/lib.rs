@@ -44,6 +44,7 @@ pub mod records;
 pub mod replies;
 pub mod report;
 pub mod restart;
+pub mod rotations;
 pub mod served;
 pub mod signed;
 pub mod status;

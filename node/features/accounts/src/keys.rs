@@ -28,6 +28,7 @@ use crate::{limits, tenants};
 
 pub(crate) mod makers;
 mod published;
+pub(crate) mod rotations;
 
 const LIST: &str = "/v1/keys";
 /// Longest time for which a replaced key works beside its successor: a day.
@@ -295,6 +296,8 @@ async fn secret(
     api_key: &ApiKey,
     status: StatusCode,
 ) -> HttpResult {
+    let rotation =
+        Box::pin(rotations::PendingRotation::begin(app, caller.tenant, &command)).await?;
     let made_by = makers::record(app, caller, api_key).await?;
     let command = protocol::Command::Key(caller.tenant, command);
     let response = app.propose(caller.tenant, command, write, Some(api_key.text()), status).await?;
@@ -304,6 +307,15 @@ async fn secret(
         .map_or_else(|it| it.code().meaning().status.is_client_error(), |it| it.replayed.is_some());
     if is_unused && made_by.is_some() {
         makers::forget(app, caller.tenant, api_key).await?;
+    }
+    if let Some(rotation) = rotation {
+        if is_unused {
+            rotation.forget(app).await?;
+        } else if let Ok(written) = &written
+            && let Reply::Key(key) = &written.reply
+        {
+            rotation.confirm(app, key.id).await?;
+        }
     }
     let written = written?;
     let Reply::Key(key) = written.reply.clone() else {

@@ -7,6 +7,7 @@ use protocol::webhooks::Webhook;
 use web::collections::{Erase, Export};
 use web::declaration::Declaration;
 use web::operations::Operations;
+use web::rotations::KeyRotation;
 
 mod audit;
 mod bodies;
@@ -43,6 +44,8 @@ pub fn declaration() -> Declaration {
         .owned::<Webhook>()
         .collection::<KeyMaker>(Export::Never, Erase::NoPersonalData)
         .retention(|it| Box::pin(keys::makers::expire(it)))
+        .collection::<KeyRotation>(Export::Never, Erase::NoPersonalData)
+        .retention(|it| Box::pin(keys::rotations::expire(it)))
 }
 
 fn operations() -> Operations {

@@ -16,7 +16,7 @@ use web::reads;
 use web::sweep::Sweep;
 
 /// A record without a key stays for this long, because the key may be about to be written.
-const GRACE_MS: u64 = 3_600_000;
+pub(super) const GRACE_MS: u64 = 3_600_000;
 
 /// Records the maker of a key that is about to be created, and returns the name.
 pub(super) async fn record(

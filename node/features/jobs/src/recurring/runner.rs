@@ -9,6 +9,7 @@ use protocol::{Outcome, Refusal, TenantId, Time};
 use web::app::{App, refused};
 use web::closed;
 use web::error::{Problem, internal};
+use web::optimistic::contended;
 use web::query::Consistency;
 use web::timers::{Due, tenant_rests};
 
@@ -23,9 +24,10 @@ pub(super) async fn step<R: Routine>(
 ) -> Result<Duration, Problem> {
     // The transaction checks the version, so a stale read does no harm.
     let (stored, _) = app.record(tenant, id, Consistency::Stale).await?;
-    let record = stored.value::<Recurring<R>>().map_err(internal)?;
+    let mut record = stored.value::<Recurring<R>>().map_err(internal)?;
     let now = clock::now();
     if let Some(due) = record.next().filter(|&due| due <= now) {
+        record.key = app.current_key(tenant, record.key).await?;
         R::step(Step { app: &app, tenant, due, now, version: stored.version }, record).await?;
     }
     Ok(Duration::ZERO)
@@ -54,7 +56,14 @@ impl Step<'_> {
     ) -> Result<Outcome, Problem> {
         let mut transaction = Transaction { admission, writes, ..Transaction::default() };
         transaction.replace(record, self.version).map_err(internal)?;
-        match self.app.propose_transaction(self.tenant, transaction).await?.outcome() {
+        let outcome = self.app.propose_transaction(self.tenant, transaction).await?.outcome();
+        // The key may have been rotated since the step began.
+        if matches!(outcome, Err(Refusal::NotFound))
+            && self.app.current_key(self.tenant, record.key).await? != record.key
+        {
+            return Err(contended());
+        }
+        match outcome {
             Err(
                 refusal @ (Refusal::Changed
                 | Refusal::Rate { limit: 1.., .. }
