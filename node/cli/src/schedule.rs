@@ -78,6 +78,9 @@ pub enum Command {
         from: String,
         /// Only ticks before this time
         to: String,
+        /// Also the ticks that have run
+        #[arg(long, env = "SKEP_AGAIN")]
+        again: bool,
     },
     /// Submit the job of a schedule now
     Trigger {
@@ -123,8 +126,11 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             client.delete_schedule(&id).await?;
             output.note("the schedule is deleted");
         }
-        Command::Backfill { id, from, to } => {
-            let schedule = client.backfill_schedule(&id, &from, &to).await?.body;
+        Command::Backfill { id, from, to, again } => {
+            let schedule = match again {
+                true => client.backfill_schedule_again(&id, &from, &to).await?.body,
+                false => client.backfill_schedule(&id, &from, &to).await?.body,
+            };
             output.items(&[schedule], &["id", "backfill_pending"])?;
         }
         Command::Trigger { id } => {

@@ -61,7 +61,7 @@ pub struct ScheduleRun {
     /// The run, if the schedule has a pipeline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
-    /// Why the job was refused.
+    /// Why the job was refused, or why a tick was missed that was not late.
     pub error: Option<String>,
     pub created_at: String,
 }

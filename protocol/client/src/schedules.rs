@@ -43,7 +43,7 @@ impl Client {
         self.json(Call::post(SCHEDULES).json(&body)?.idempotency_key(new_idempotency_key())).await
     }
 
-    /// Starts the work of each tick from one past time until before another, both in RFC 3339.
+    /// Starts the work of each tick from one past time until before another, both in RFC 3339, unless it has run.
     pub async fn backfill_schedule(
         &self,
         id: &str,
@@ -54,6 +54,18 @@ impl Client {
             .segment(id)
             .segment("backfill")
             .json(&json!({"from": from, "to": to}))?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Like [`Self::backfill_schedule`], but also repeats the ticks that have run.
+    pub async fn backfill_schedule_again(
+        &self,
+        id: &str,
+        from: &str,
+        to: &str,
+    ) -> Result<Answer<Schedule>, ClientError> {
+        let body = json!({"from": from, "to": to, "again": true});
+        let call = Call::post(SCHEDULES).segment(id).segment("backfill").json(&body)?;
         self.json(call.idempotency_key(new_idempotency_key())).await
     }
 

@@ -24,6 +24,7 @@ use web::{closed, reads};
 use crate::recurring::Recurring;
 
 mod backfill;
+mod coverage;
 mod firing;
 mod local_time;
 pub(crate) mod portable;

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use api::pipelines::RunStatus;
 use api::schedules::{Recurrence, ScheduleRun};
 use protocol::features::{Feature, Features};
 use protocol::jobs::{Blob, Command, JobProfile, JobSpec, TaskSpec};
@@ -17,6 +18,7 @@ use web::app::App;
 use web::closed::needs_of_job;
 use web::error::{Code, Problem, internal};
 
+use super::coverage::Coverage;
 use super::timetable::{CatchUp, Rhythm, Timetable};
 use crate::recurring::{Recurring, Rest, Routine, Step, reason};
 use crate::runs::{Input, InputKind, Pipeline, Run};
@@ -39,6 +41,11 @@ pub struct Schedule {
     /// The past ticks that a backfill has yet to start, the oldest first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub(super) backfill: VecDeque<Time>,
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub(super) coverage: Coverage,
+    /// The last run of a pipeline that it has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_run: Option<RecordKey>,
 }
 
 impl Schedule {
@@ -48,6 +55,17 @@ impl Schedule {
             Some(_) => [Feature::Jobs, Feature::Pipelines].into_iter().collect(),
             None => needs_of_job(&self.profile),
         }
+    }
+
+    /// The last run, if it still waits for other runs of its source.
+    async fn queued_run(&self, step: &Step<'_>) -> Result<Option<RecordKey>, Problem> {
+        // The tick of a tenant that may not work is refused instead, so that the schedule rests.
+        let Some(id) = self.last_run.clone().filter(|_| !step.tenant_rests()) else {
+            return Ok(None);
+        };
+        let found = step.app.find::<Run>(step.tenant, id).await?;
+        let queued = found.filter(|(run, _)| run.is_queued && run.status == RunStatus::Running);
+        Ok(queued.map(|(run, _)| run.id))
     }
 }
 
@@ -106,6 +124,11 @@ impl Routine for Schedule {
         let mut is_news = rest.is_none() || is_backfill;
         let run = if missed > 0 {
             ScheduleRun { ticks: missed as u64, ..record.run("missed", step.due, step.now) }
+        } else if !is_backfill && let Some(queued) = record.routine.queued_run(&step).await? {
+            is_news = true;
+            record.rest = None;
+            let error = Some(format!("the previous run {queued} is still queued"));
+            ScheduleRun { error, ..record.run("missed", step.due, step.now) }
         } else {
             let Some(error) = record.fire(&step).await? else { return Ok(()) };
             let cause = Some(error.replace(char::is_numeric, ""));
@@ -131,6 +154,7 @@ impl Recurring<Schedule> {
         }
         let mut fired = self.clone();
         fired.rest = None;
+        fired.routine.coverage.add(step.due, &self.routine.timetable);
         let submitted =
             fired.submit(step.app, step.tenant, self.billing(), step.due, step.now).await;
         let (Transaction { admission, mut writes, .. }, run) = match submitted {
@@ -170,6 +194,7 @@ impl Recurring<Schedule> {
         let run =
             Run::new(pipeline, Input { kind, parts: tasks }, billing.key, timetable.date(due));
         let run = Run { schedule: Some(self.id.clone()), ..run };
+        self.routine.last_run = Some(run.id.clone());
         let transaction = Transaction {
             checks: Vec::new(),
             admission: Admission::Request { billing, units: 0 },

@@ -11,6 +11,7 @@ use protocol::versions::ProtocolRange;
 use web::error::Problem;
 use web::portable::{ImportContext, Kind, invalid, require};
 
+use super::coverage::Coverage;
 use super::timetable::{Rhythm, Timetable};
 use super::{EVERY_S_MAX, Schedule, Stored};
 
@@ -31,9 +32,13 @@ fn check(stored: &mut Stored, import: &mut ImportContext<'_>) -> Result<(), Prob
         last_refusal,
         pipeline,
         backfill,
+        coverage,
+        last_run,
     } = &mut stored.routine;
     (*submitted, *missed, *last_refusal) = (0, 0, None);
     backfill.clear();
+    *coverage = Coverage::default();
+    *last_run = None;
     require(is_valid(timetable), "timetable")?;
     if pipeline.is_some() {
         import.app.check_protocol(ProtocolRange::FEED)?;

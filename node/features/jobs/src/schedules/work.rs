@@ -11,6 +11,7 @@ use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
 use web::json::{FromShape as _, Item, Object};
 
+use super::coverage::Coverage;
 use super::timetable::Timetable;
 use super::{Schedule, check_caller};
 use crate::jobs::submission::{Prepared, Submit};
@@ -77,6 +78,8 @@ impl Work {
             last_refusal: None,
             pipeline: None,
             backfill: VecDeque::new(),
+            coverage: Coverage::default(),
+            last_run: None,
         };
         match self {
             Self::Job(job) => {
