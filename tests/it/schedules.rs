@@ -15,6 +15,8 @@ use crate::stage::{
     account, call, eventually, on_three_nodes, operator, restart_owner, same, text,
 };
 
+mod changes;
+
 const WITHIN: Duration = Duration::from_secs(180);
 /// On a busy host, a shard can lack an owner for longer than a client waits by default.
 const PATIENT: Retry =

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use client::all_pages;
-use client::schedules::NewSchedule;
+use client::schedules::{NewSchedule, ScheduleChange};
 
 use crate::failure::Failure;
 use crate::{Context, input, pipeline};
@@ -43,6 +43,8 @@ pub enum Command {
         #[arg(long, env = "SKEP_CATCH_UP", value_name = "RULE", value_parser = ["none", "last", "all"])]
         catch_up: Option<String>,
     },
+    /// Change the timetable or the work of a schedule
+    Update(Update),
     /// All schedules
     List,
     /// One schedule
@@ -89,18 +91,42 @@ pub enum Command {
     },
 }
 
+#[derive(Debug, clap::Args)]
+#[command(group(clap::ArgGroup::new("run_input").args(["inputs", "pages"]).requires("pipeline")))]
+pub struct Update {
+    /// The schedule
+    id: String,
+    /// A file with the JSON of the new job; `-` for stdin
+    #[arg(conflicts_with_all = ["pipeline", "inputs", "pages"])]
+    file: Option<PathBuf>,
+    /// Run this pipeline from now on; give its input too
+    #[arg(long, env = "SKEP_PIPELINE", value_name = "NAME")]
+    pipeline: Option<String>,
+    #[command(flatten)]
+    input: pipeline::Input,
+    /// Five fields, or six with seconds first, such as "30 2 * * MON-FRI"
+    #[arg(long, env = "SKEP_CRON", value_name = "EXPRESSION")]
+    cron: Option<String>,
+    /// Seconds between two jobs
+    #[arg(long, env = "SKEP_EVERY_S", value_name = "SECONDS", conflicts_with = "cron")]
+    every_s: Option<u64>,
+    /// Such as Europe/Berlin
+    #[arg(long, env = "SKEP_SCHEDULE_TIME_ZONE", value_name = "ZONE")]
+    time_zone: Option<String>,
+    /// The overdue ticks that still run
+    #[arg(long, env = "SKEP_CATCH_UP", value_name = "RULE", value_parser = ["none", "last", "all"])]
+    catch_up: Option<String>,
+    /// Only if the schedule still has this version
+    #[arg(long, env = "SKEP_IF_VERSION", value_name = "VERSION")]
+    if_version: Option<u64>,
+}
+
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
     match command {
         Command::Create { file, pipeline, input, cron, every_s, time_zone, catch_up } => {
-            let mut new =
-                NewSchedule { cron, every_s, time_zone, catch_up, ..NewSchedule::default() };
-            if let Some(file) = file {
-                let job = input::text(&file, JOB_BYTES_MAX, output)
-                    .map_err(|why| input::failure(&file, why))?;
-                new.job = serde_json::from_str(&job).map_err(|why| input::failure(&file, why))?;
-            }
+            let new = NewSchedule { cron, every_s, time_zone, catch_up, job: job(file, context)? };
             let created = match pipeline {
                 Some(name) => {
                     client.create_pipeline_schedule(&new, &name, &input.into()).await?.body
@@ -109,6 +135,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             };
             output.items(&[created], &["id", "time_zone", "next_run_at", "callback_secret"])?;
         }
+        Command::Update(args) => update(args, context).await?,
         Command::List => output
             .items(&all_pages(async |cursor| client.schedules(cursor).await).await?, SCHEDULE)?,
         Command::Get { id } => output.items(&[client.schedule(&id).await?.body], SCHEDULE)?,
@@ -138,4 +165,21 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+async fn update(args: Update, context: &Context) -> Result<(), Failure> {
+    let Update { id, file, pipeline, input, cron, every_s, time_zone, catch_up, if_version } = args;
+    let fields = NewSchedule { cron, every_s, time_zone, catch_up, job: job(file, context)? };
+    let change = ScheduleChange { fields, pipeline, input: input.into(), if_version };
+    let changed = context.client()?.update_schedule(&id, &change).await?.body;
+    context.output.items(&[changed], &["id", "time_zone", "next_run_at", "callback_secret"])?;
+    Ok(())
+}
+
+/// The job in a file; `null` without one.
+fn job(file: Option<PathBuf>, context: &Context) -> Result<serde_json::Value, Failure> {
+    let Some(file) = file else { return Ok(serde_json::Value::Null) };
+    let text = input::text(&file, JOB_BYTES_MAX, context.output)
+        .map_err(|why| input::failure(&file, why))?;
+    serde_json::from_str(&text).map_err(|why| input::failure(&file, why))
 }

@@ -38,7 +38,7 @@ pub struct Schedule {
     /// Past ticks that a backfill has yet to start.
     #[serde(default)]
     pub backfill_pending: usize,
-    /// Verifies the callbacks of its jobs. Only the response to the creation has it.
+    /// Verifies the callbacks of its jobs. Only the response to a request with the job has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub callback_secret: Option<String>,
     /// Jobs that it has submitted.

@@ -22,6 +22,17 @@ pub struct NewSchedule {
     pub job: serde_json::Value,
 }
 
+/// A change of a schedule. Absent fields keep their values.
+#[derive(Debug, Clone, Default)]
+pub struct ScheduleChange {
+    pub fields: NewSchedule,
+    /// Replaces the work by runs of this pipeline with `input`.
+    pub pipeline: Option<String>,
+    pub input: RunInput,
+    /// The change is refused if the schedule has another version.
+    pub if_version: Option<u64>,
+}
+
 impl Client {
     pub async fn create_schedule(
         &self,
@@ -41,6 +52,24 @@ impl Client {
         body["pipeline"] = json!(input);
         body["pipeline"]["name"] = pipeline.into();
         self.json(Call::post(SCHEDULES).json(&body)?.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Changes the timetable or the work of a schedule.
+    pub async fn update_schedule(
+        &self,
+        id: &str,
+        change: &ScheduleChange,
+    ) -> Result<Answer<Schedule>, ClientError> {
+        let mut body = json!(change.fields);
+        if let Some(name) = &change.pipeline {
+            body["pipeline"] = json!(change.input);
+            body["pipeline"]["name"] = name.as_str().into();
+        }
+        let mut call = Call::patch(SCHEDULES).segment(id).json(&body)?;
+        if let Some(version) = change.if_version {
+            call = call.if_match(format!("\"{version}\""));
+        }
+        self.json(call.idempotency_key(new_idempotency_key())).await
     }
 
     /// Starts the work of each tick from one past time until before another, both in RFC 3339, unless it has run.

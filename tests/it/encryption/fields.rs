@@ -127,6 +127,7 @@ fn additions(document: &str, provider: &Provider) -> Value {
         "POST /v1/users/{name}/handover": {"to": "successor", "dry_run": true},
         "PUT /v1/pipelines/{name}": {"steps": [{"name": WORD, "type": "scan"}]},
         "POST /v1/pipelines/{name}/runs": {"documents": documents},
+        "PATCH /v1/schedules/{id}": {"every_s": 86_400, "job": {"type": "scan", "documents": documents}},
         "POST /v1/schedules": {"every_s": 86_400, "job": {"type": "scan", "documents": documents}},
     })
 }

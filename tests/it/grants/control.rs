@@ -46,6 +46,9 @@ async fn an_editor_changes_no_schedule_of_a_pipeline() {
         for (new, status) in [(run, 403), (job, 200)] {
             let made = team.send(&team.key, "POST /v1/schedules", new).await?.ok(201)?;
             let one = format!("/v1/schedules/{}", text(&made, "id")?);
+            let change = json!({"job": {"type": "scan", "documents": documents}});
+            let changed = team.send(&editor, &format!("PATCH {one}"), change).await?;
+            same("a change", changed.status, status)?;
             for line in
                 [format!("POST {one}/pause"), format!("POST {one}/resume"), format!("DELETE {one}")]
             {

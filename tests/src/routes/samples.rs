@@ -89,7 +89,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /mcp" => json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call",
             "params": {"name": "search", "arguments": {"query": question}}}),
         "POST /v1/jobs" => job,
-        "POST /v1/schedules" => json!({"every_s": 5, "job": job}),
+        "POST /v1/schedules" | "PATCH /v1/schedules/{id}" => json!({"every_s": 5, "job": job}),
         "POST /v1/schedules/{id}/backfill" => {
             json!({"from": "2026-01-01T00:00:00Z", "to": "2026-01-01T00:00:10Z"})
         }

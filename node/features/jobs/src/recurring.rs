@@ -271,10 +271,22 @@ impl<R: Routine> Recurring<R> {
 
     /// Ends a pause. From now on the work counts for the caller's API key, which may replace a revoked one.
     pub fn resume(&mut self, caller: &Caller<JOBS_WRITE>) {
-        self.key = caller.key().map(|key| key.key).or(self.key);
-        self.rest = None;
+        self.bill_to(caller);
         if std::mem::take(&mut self.is_paused) {
             self.due = self.routine.start(base::clock::now());
+        }
+    }
+
+    /// Lets the work count for the caller's API key, whose limits have not refused it yet.
+    pub(crate) fn bill_to(&mut self, caller: &Caller<JOBS_WRITE>) {
+        self.key = caller.key().map(|key| key.key).or(self.key);
+        self.rest = None;
+    }
+
+    /// Computes the next due time anew. A pause goes on.
+    pub(crate) fn reschedule(&mut self, now: Time) {
+        if !self.is_paused {
+            self.due = self.routine.start(now);
         }
     }
 

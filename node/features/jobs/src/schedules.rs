@@ -29,6 +29,7 @@ mod firing;
 mod local_time;
 pub(crate) mod portable;
 mod timetable;
+mod update;
 mod work;
 
 pub use firing::Schedule;
@@ -44,6 +45,7 @@ pub fn operations() -> Operations {
         .with(handler!(create), Guards::closed_by(&[Feature::Jobs]))
         .with(handler!(list), Guards::READ)
         .with(handler!(get), Guards::READ)
+        .with(handler!(update::update), Guards::closed_by(&[Feature::Jobs]))
         .with(handler!(delete), Guards::WRITE)
         .with(handler!(runs), Guards::READ)
         .with(handler!(pause), Guards::WRITE)
@@ -100,9 +102,7 @@ async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> Htt
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let time_zone = time_zone.or(tenant.time_zone).as_ref().map_or("UTC", Name::as_str).to_owned();
     let timetable = Timetable { rhythm, time_zone, catch_up };
-    if timetable.after(clock::now()).next().is_none() {
-        return Err(Problem::invalid("/cron", "matches no time in the future"));
-    }
+    check_future(&timetable)?;
     let callback_secret = app.callback_secret(caller.tenant, work.callback_url())?;
     let grant = match caller.admit(&app, &write, storing(work.bytes())).await? {
         Admitted::Work(grant) => grant,
@@ -121,6 +121,13 @@ async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> Htt
     let id = RecordKey::of_id(ScheduleId(clock::new_id().as_u128()));
     let (written, shown) = Stored::create(&app, &caller, &write, id, schedule).await?;
     Ok(written.respond(StatusCode::CREATED, &api::schedules::Schedule { callback_secret, ..shown }))
+}
+
+fn check_future(timetable: &Timetable) -> Result<(), Problem> {
+    if timetable.after(clock::now()).next().is_none() {
+        return Err(Problem::invalid("/cron", "matches no time in the future"));
+    }
+    Ok(())
 }
 
 /// Submit the job of a schedule now; its ticks stay as they are
@@ -176,7 +183,7 @@ async fn check_right(
     caller.viewpoint(app).await?.check_unlimited()
 }
 
-/// The schedule in the path, if the caller may change it. Its work never changes.
+/// The schedule in the path, if the caller may change it.
 async fn controlled(
     app: &App,
     caller: &Caller<JOBS_WRITE>,

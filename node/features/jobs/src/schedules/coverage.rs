@@ -31,6 +31,14 @@ impl Coverage {
         self.0.iter().any(|span| (span.from..span.to).contains(&tick))
     }
 
+    /// Leaves the time from `now` on to the ticks of a new timetable.
+    pub(super) fn end_at(&mut self, now: Time) {
+        self.0.retain(|span| span.from < now);
+        if let Some(last) = self.0.last_mut() {
+            last.to = last.to.min(now);
+        }
+    }
+
     pub(super) fn add(&mut self, tick: Time, timetable: &Timetable) {
         let to = timetable.after(tick).next().unwrap_or(tick.plus_ms(1));
         let first = self.0.partition_point(|span| span.to < tick);

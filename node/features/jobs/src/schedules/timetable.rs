@@ -29,7 +29,7 @@ pub(super) struct Timetable {
 }
 
 /// A cron expression, or an interval in seconds.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Rhythm {
     Cron(String),
     EveryS(u64),

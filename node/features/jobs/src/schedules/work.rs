@@ -1,4 +1,4 @@
-//! The work that a new schedule repeats: a job, or a run of a pipeline.
+//! The work that a schedule repeats: a job, or a run of a pipeline.
 
 use std::collections::VecDeque;
 
@@ -25,11 +25,14 @@ pub(super) enum Work {
 
 impl Work {
     pub(super) fn read(object: &mut Object<'_, '_>) -> Option<Self> {
-        let job = |job: Item<'_, '_>| job.named("ScheduledJob").object(Submit::from_shape);
-        let job = match object.may_have("pipeline") {
-            true => object.optional("job", job),
-            false => object.required("job", job),
-        };
+        if !object.may_have("job") && !object.may_have("pipeline") {
+            return object.required("job", job).map(|job| Self::Job(Box::new(job)));
+        }
+        Self::read_optional(object)
+    }
+
+    pub(super) fn read_optional(object: &mut Object<'_, '_>) -> Option<Self> {
+        let job = object.optional("job", job);
         let pipeline = object.optional("pipeline", pipeline);
         if job.is_some() && pipeline.is_some() {
             object.mistake("pipeline", "cannot be given together with job");
@@ -101,6 +104,10 @@ impl Work {
             }
         }
     }
+}
+
+fn job(item: Item<'_, '_>) -> Option<Submit> {
+    item.named("ScheduledJob").object(Submit::from_shape)
 }
 
 /// A pipeline that needs no input may be given by its name alone.
