@@ -92,7 +92,7 @@ async fn start(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Sta
                 let (pipeline, _) = found.ok_or_else(Problem::not_found)?;
                 pipeline.check_input(input.kind())?;
                 let input = input.store(&app, &caller, grant, &pipeline).await?;
-                let today = protocol::time::date(clock::now().day());
+                let today = today(&app, caller.tenant).await?;
                 let run = Run::new(pipeline, input, caller.key().map(|key| key.key), today);
                 let decide = || async { Ok((replacing(&run, 0)?, run.shown())) };
                 let terms = (StatusCode::ACCEPTED, Cost::Units(0));
@@ -103,6 +103,14 @@ async fn start(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Sta
     let mut response = written.respond(StatusCode::ACCEPTED, &shown);
     response.headers_mut().insert(LOCATION, location);
     Ok(response)
+}
+
+/// The date in the time zone of a tenant.
+async fn today(app: &App, tenant: TenantId) -> Result<String, Problem> {
+    let (tenant, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
+    let mut now = protocol::CommandTime::at(clock::now());
+    now.offset = base::calendar::offset(tenant.time_zone.as_ref(), now.time);
+    Ok(protocol::time::date(now.day()))
 }
 
 /// Query of the list.
