@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use client::pipelines::{PipelineRun, RunInput, RunStatus};
+use client::pipelines::{PipelineRun, RejectedDocument, RunInput, RunStatus};
 use client::{Client, all_pages};
 use serde_json::json;
 
@@ -12,10 +12,22 @@ use crate::output::Output;
 use crate::{Context, input};
 
 const PIPELINE: &[&str] = &["name", "version", "updated_at"];
-const RUN: &[&str] = &["id", "pipeline", "status", "created_at", "ended_at"];
+const RUN: &[&str] = &["id", "pipeline", "status", "queued", "created_at", "ended_at"];
+const SUMMARY: &[&str] = &[
+    "created",
+    "changed",
+    "unchanged",
+    "deleted",
+    "superseded",
+    "quarantined",
+    "failed",
+    "not_reached",
+    "cost",
+];
 const STEP: &[&str] =
     &["step", "status", "total", "done", "failed", "quarantined", "partly_read", "error"];
 const DEFINITION_BYTES_MAX: u64 = 1 << 20;
+const MICROS_PER_DOLLAR: f64 = 1e6;
 const POLL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Subcommand)]
@@ -24,7 +36,7 @@ pub enum Command {
     Put {
         /// The pipeline
         name: String,
-        /// A file with the JSON of its steps, as `PUT /v1/pipelines/{name}` takes it; `-` for stdin
+        /// A file with the JSON of its `steps`, and optionally `overlap` and `time_limit_s`; `-` for stdin
         file: PathBuf,
     },
     /// All pipelines
@@ -58,23 +70,34 @@ pub enum RunCommand {
         #[arg(long, env = "SKEP_PIPELINE", value_name = "NAME")]
         pipeline: Option<String>,
     },
-    /// The steps of a run with their counts
+    /// The steps of a run with their counts, its summary and its cost
     Get {
         /// The run
         id: String,
         #[command(flatten)]
         wait: Wait,
     },
-    /// The documents that were quarantined or have failed
+    /// The documents that were quarantined, have failed or were not reached
     Rejected {
         /// The run
         id: String,
+    },
+    /// Let the next run store quarantined documents, as long as their texts stay the same
+    Release {
+        /// The run that has quarantined them
+        id: String,
+        /// Their ids in `skep run rejected`
+        #[arg(required = true, value_name = "DOC")]
+        documents: Vec<String>,
+        /// Take the release back
+        #[arg(long, env = "SKEP_UNDO_RELEASE")]
+        undo: bool,
     },
     /// Repeat the failed parts of a run
     Retry {
         /// The run
         id: String,
-        /// Let a step that has rejected too many documents complete without them
+        /// Let a step that has rejected too many documents complete without them, and a store delete beyond its guard
         #[arg(long, env = "SKEP_FORCE")]
         force: bool,
         #[command(flatten)]
@@ -164,7 +187,17 @@ pub async fn run(command: RunCommand, context: &Context) -> Result<(), Failure> 
         }
         RunCommand::Rejected { id } => {
             let all = all_pages(async |cursor| client.rejected_documents(&id, cursor).await);
-            output.items(&all.await?, &["step", "id", "file", "status", "reason"])?;
+            print_rejected(&all.await?, output)?;
+        }
+        RunCommand::Release { id, documents, undo } => {
+            let answer = client.release_documents(&id, &documents, !undo).await?.body;
+            if output.is_json() {
+                output.json(&answer)?;
+            } else if undo {
+                output.note("the release is taken back");
+            } else {
+                output.note(&format!("released for the next run: {}", answer.released));
+            }
         }
         RunCommand::Retry { id, force, wait } => {
             show(client.retry_run(&id, force).await?.body, wait, &client, output).await?;
@@ -195,16 +228,59 @@ async fn show(
     }
     output.items(&[&run], &[RUN, &["estimated_end_at"]].concat())?;
     if !output.is_json() {
-        let rows = run.steps.iter().map(|step| {
-            let mut row = json!(step.counts);
-            (row["step"], row["status"], row["error"]) =
-                (json!(step.name), json!(step.status), json!(step.error));
-            row
-        });
-        output.items(&rows.collect::<Vec<_>>(), STEP)?;
+        print_details(&run, output)?;
     }
     if wait.wait && run.status != RunStatus::Completed {
         return Err(Failure::failed(format!("the run {} has not completed", run.id)));
     }
     Ok(())
+}
+
+/// Prints the steps, the summary and the error of a run as tables.
+fn print_details(run: &PipelineRun, output: Output) -> Result<(), Failure> {
+    let rows = run.steps.iter().map(|step| {
+        let mut row = json!(step.counts);
+        row["step"] = json!(step.name);
+        row["status"] = json!(step.status);
+        row["error"] = json!(step.error);
+        row
+    });
+    output.items(&rows.collect::<Vec<_>>(), STEP)?;
+    let dollars = run.summary.cost_micros as f64 / MICROS_PER_DOLLAR;
+    let mut summary = json!(run.summary);
+    summary["cost"] = json!(format!("${dollars:.4}"));
+    output.items(&[summary], SUMMARY)?;
+    if run.error.is_some() {
+        output.items(&[run], &["error"])?;
+    }
+    Ok(())
+}
+
+fn print_rejected(documents: &[RejectedDocument], output: Output) -> Result<(), Failure> {
+    output.items(documents, &["step", "id", "file", "status", "reason"])?;
+    if output.is_json() {
+        return Ok(());
+    }
+    for document in documents.iter().filter(|it| !it.passages.is_empty()) {
+        output.line(&format!("\n{}", document.id.escape_debug()))?;
+        for passage in &document.passages {
+            output.line(&quoted(passage))?;
+        }
+    }
+    Ok(())
+}
+
+/// A passage on one line. Control and invisible characters are spelled out, because they may be the attack.
+fn quoted(passage: &str) -> String {
+    format!("  {passage:?}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quoted;
+
+    #[test]
+    fn a_passage_shows_its_control_characters_as_text() {
+        assert_eq!(quoted("é\u{1b}[2J\n\u{202e}"), r#"  "é\u{1b}[2J\n\u{202e}""#);
+    }
 }

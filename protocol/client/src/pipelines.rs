@@ -2,7 +2,8 @@
 
 pub use api::pipelines::{
     DocumentLineage, JobEstimate, LineageStep, Pipeline, PipelineRun, PipelineStep,
-    RejectedDocument, RunStatus, RunStep, StepCounts, StepOptions, StepType,
+    RejectedDocument, ReleasedDocuments, RunStatus, RunStep, RunSummary, StepCounts, StepOptions,
+    StepType,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -27,7 +28,8 @@ pub struct RunInput {
 }
 
 impl Client {
-    /// Creates or replaces a pipeline. `definition` is the body of the request, with its field `steps`.
+    /// Creates or replaces a pipeline. `definition` is the body of the request, with `steps`, and optionally
+    /// `overlap` and `time_limit_s`.
     pub async fn put_pipeline(
         &self,
         name: &str,
@@ -102,6 +104,19 @@ impl Client {
         force: bool,
     ) -> Result<Answer<PipelineRun>, ClientError> {
         let call = Call::post(RUNS).segment(id).segment("retry").json(&json!({"force": force}))?;
+        self.json(call.idempotency_key(new_idempotency_key())).await
+    }
+
+    /// Lets the next run of the pipeline store the texts that this run has quarantined under these ids. With `released`
+    /// false, takes that back.
+    pub async fn release_documents(
+        &self,
+        run: &str,
+        ids: &[String],
+        released: bool,
+    ) -> Result<Answer<ReleasedDocuments>, ClientError> {
+        let body = json!({"ids": ids, "released": released});
+        let call = Call::post(RUNS).segment(run).segment("release").json(&body)?;
         self.json(call.idempotency_key(new_idempotency_key())).await
     }
 
