@@ -187,6 +187,7 @@ export const ROUTES = {
   run: 'GET /v1/runs/{id}',
   rejected: 'GET /v1/runs/{id}/rejected',
   cancelRun: 'POST /v1/runs/{id}/cancel',
+  releaseRun: 'POST /v1/runs/{id}/release',
   retryRun: 'POST /v1/runs/{id}/retry',
   schedules: 'GET /v1/schedules',
   schedule: 'GET /v1/schedules/{id}',

@@ -108,6 +108,9 @@ inTab('a new pipeline runs as a graph, and its end is in the feed', 'pipelines',
   await press(tab, 'Start');
   await tab.getByRole('group', { name: 'Step scan' }).getByText('1 of 1 done, 1 quarantined').waitFor();
   await tab.getByRole('row', { name: `${site.url}/attack` }).getByText('quarantined').waitFor();
+  await press(tab, 'Release');
+  await press(tab, 'Release the text');
+  await tab.getByText('The text is released').waitFor();
   await goTo(tab, 'Events');
   await tab.getByLabel('Type').selectOption('pipeline.completed');
   await tab.getByRole('row', { name: 'pipeline.completed' }).first().getByRole('link').waitFor();

@@ -4,6 +4,7 @@ import { Bar, Facts, Field, Head, Loaded, ask, html, n, when } from '../parts.js
 
 /** @import { Column, Row } from '../lists.js' */
 const STEPS = [{ name: 'read', type: 'extract' }, { name: 'scan', type: 'scan' }, { name: 'store', type: 'store' }];
+const COUNTED = ['created', 'changed', 'unchanged', 'deleted', 'superseded', 'quarantined', 'failed', 'not_reached'];
 
 /** @param {Row} [pipeline] */
 const edit = (pipeline) => ask(pipeline ? 'Change the pipeline' : 'New pipeline', html`
@@ -14,7 +15,7 @@ const edit = (pipeline) => ask(pipeline ? 'Change the pipeline' : 'New pipeline'
   done: (/** @type {Row} */ form) => write('putPipeline', {
     path: { name: form.get('name').trim() },
     headers: pipeline ? { 'If-Match': `"${pipeline.version}"` } : { 'If-None-Match': '*' },
-    body: { steps: JSON.parse(form.get('steps')) },
+    body: { steps: JSON.parse(form.get('steps')), overlap: pipeline?.overlap, time_limit_s: pipeline?.time_limit_s },
   }, 'The pipeline is saved'),
 });
 
@@ -36,6 +37,22 @@ const remove = ({ name }) => ask('Delete this pipeline?', html`<p><b>${name}</b>
   done: () => write('deletePipeline', { path: { name } }, 'The pipeline is deleted'),
 });
 
+/** @param {string} id @param {Row} rejected */
+const release = (id, rejected) => ask('Release this text?', html`<p>The next run stores it, unless it changes.</p>${passagesOf(rejected)}`, {
+  act: 'Release the text',
+  command: 'skep run release ID DOC',
+  done: () => write('releaseRun', { path: { id }, body: { ids: [rejected.id] } }, 'The text is released'),
+});
+
+/** @param {Row} rejected */
+const passagesOf = ({ passages = [] }) => passages.map((/** @type {string} */ text) => html`<p class="small wrap"><q>${text.replace(/\p{Cf}/gu, '\ufffd')}</q></p>`);
+
+/** @param {Row} run */
+const stateOf = (run) => state(run.queued ? 'queued' : run.status);
+
+/** @param {Row} run */
+const summaryOf = ({ summary }) => COUNTED.filter((name) => summary[name] > 0).map((name) => `${n(summary[name])} ${name.replace('_', ' ')}`).join(', ') || quiet('none');
+
 /** @type {Column[]} */
 const PIPELINE = [
   ['Pipeline', (one) => one.name, 'wrap'],
@@ -45,12 +62,19 @@ const PIPELINE = [
 /** @type {Column[]} */
 const RUN = [
   ['Run of', (one) => html`<a href=${`#/pipelines/${one.id}`}>${one.pipeline}</a>`, 'wrap'],
-  ['Status', (one) => state(one.status)],
+  ['Status', stateOf],
+  ['Documents', summaryOf, 'wrap'],
   ['Started', (one) => when(one.created_at)],
   ['Ended', (one) => one.ended_at && when(one.ended_at)],
 ];
-/** @type {Column[]} */
-const REJECTED = [['Document', (one) => one.file ?? one.id, 'wrap'], ['Step', (one) => one.step, 'wrap'], ['Status', (one) => state(one.status)], ['Reason', (one) => one.reason, 'wrap']];
+/** @type {(id: string) => Column[]} */
+const rejectedColumns = (id) => [
+  ['Document', (one) => one.file ?? one.id, 'wrap'],
+  ['Step', (one) => one.step, 'wrap'],
+  ['Status', (one) => state(one.status.replace('_', ' '))],
+  ['Reason', (one) => html`${one.reason}${passagesOf(one)}`, 'wrap'],
+  ['', (one) => one.sha256 && act('Release', () => release(id, one), 'link')],
+];
 
 /** The steps in columns: each stands to the right of all that it needs. @param {Row[]} steps */
 function columnsOf(steps) {
@@ -79,13 +103,15 @@ function Run({ id }) {
   const path = { id };
   const data = useRoute('run', { path }, 1_000);
   const run = data.value;
-  return html`<${Head} title=${run?.pipeline ?? 'Run'} text=${run && html`<span class="row">${state(run.status)} <span class="id">run ${id}</span></span>`}>
+  return html`<${Head} title=${run?.pipeline ?? 'Run'} text=${run && html`<span class="row">${stateOf(run)} <span class="id">run ${id}</span></span>`}>
     ${run?.status === 'failed' && act('Retry', () => write('retryRun', { path, body: {} }, 'The failed steps are repeated'), 'button main')}
     ${['running', 'failed'].includes(run?.status) && act('Cancel', () => write('cancelRun', { path, body: {} }, 'The run is cancelled'), 'button grave')}<//>
     <${Loaded} data=${data}>${() => html`<ol class="graph">${columnsOf(run.steps).map((steps) => html`<li>${steps.map(stepOf)}</li>`)}</ol>
-      <${Facts} rows=${[['Started', when(run.created_at)], run.ended_at ? ['Ended', when(run.ended_at)] : ['Expected end', run.estimated_end_at ? when(run.estimated_end_at) : quiet('unknown')]]} />
+      ${run.error && html`<p>${bad(run.error)}</p>`}
+      <${Facts} rows=${[['Documents', summaryOf(run)], ['Cost', `$${(run.summary.cost_micros / 1e6).toFixed(4)}`],
+        ['Started', when(run.created_at)], run.ended_at ? ['Ended', when(run.ended_at)] : ['Expected end', run.estimated_end_at ? when(run.estimated_end_at) : quiet('unknown')]]} />
       <section class="part"><h2>Rejected documents</h2>
-        <${List} key=${run.status} route="rejected" path=${path} query=${{ order: 'asc' }} columns=${REJECTED} blank=${quiet('No step has rejected one.')} /></section>`}<//>`;
+        <${List} key=${run.status} route="rejected" path=${path} query=${{ order: 'asc' }} columns=${rejectedColumns(id)} blank=${quiet('No step has rejected one.')} /></section>`}<//>`;
 }
 
 /** @param {{ rest: string[] }} props */
