@@ -24,6 +24,7 @@ const REFUSING: [&str; 13] = [
     "POST /sentineldf/v1/billing/subscribe",
     "POST /sentineldf/v1/scan/async",
     "POST /v1/indexes/rebuild",
+    "POST /v1/runs/{id}/release",
     "POST /v1/runs/{id}/retry",
     "POST /v1/scan/async",
     "POST /v1/users/{name}/invitations",

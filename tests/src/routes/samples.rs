@@ -95,6 +95,7 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         }
         "PUT /v1/pipelines/{name}" => json!({"steps": [{"name": "scan", "type": "scan"}]}),
         "POST /v1/pipelines/{name}/runs" => json!({"documents": documents}),
+        "POST /v1/runs/{id}/release" => json!({"ids": ["d#"]}),
         "PUT /v1/events/consumers/{name}" => json!({"seq": 0}),
         "POST /v1/scan/async" => json!({"job_id": "$upload", "file_ids": ["$uploads"]}),
         "POST /v1/uploads" => json!({"file_count": 1, "file_names": ["a.txt"]}),

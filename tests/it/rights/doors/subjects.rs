@@ -49,7 +49,7 @@ pub(super) async fn add(
     ids.insert("failed job", ended(situation, "/v1/jobs", "/v1/jobs", job).await?);
     let gate = json!({"name": "scan", "type": "scan", "options": {"max_quarantined_percent": 0}});
     situation.ask("PUT", "/v1/pipelines/gate", json!({"steps": [gate]})).await?;
-    for name in ["failed run", "other failed run"] {
+    for name in ["failed run", "other failed run", "run to release"] {
         let input = json!({"documents": attack});
         ids.insert(name, ended(situation, "/v1/pipelines/gate/runs", "/v1/runs", input).await?);
     }
@@ -132,6 +132,7 @@ pub(super) async fn of(situation: &Situation<'_>, operation: &str, ids: &Ids) ->
         }
         "jobs_retry" | "jobs_delete" => ("jobs", ids["failed job"].clone()),
         "quarantine_confirm" | "quarantine_release" => ("jobs", ids["attack"].clone()),
+        "runs_release" => ("runs", ids["run to release"].clone()),
         "runs_retry" => ("runs", ids["failed run"].clone()),
         "runs_cancel" | "runs_delete" => ("runs", ids["other failed run"].clone()),
         "keys_revoke" | "sentineldf_keys_revoke" => ("keys", ids[operation].clone()),
