@@ -13,9 +13,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::tree::{read, root};
-use tests::{Probe, READY_WITHIN, free_ports, until};
+use tests::{Cluster, Probe, READY_WITHIN, free_ports, until};
 
-use crate::stage::{NODES, on_shared_nodes, skipped};
+use crate::stage::{NODES, listen, on_shared_nodes, skipped};
 
 mod production;
 
@@ -78,17 +78,35 @@ async fn the_commands_of_the_guide_to_logs_print_what_it_shows() {
         if lacks_tools(page) {
             return Ok(());
         }
-        let directory = tempfile::tempdir()?;
-        let http_port = cluster.url(0).rsplit(':').next().context("a port")?.parse()?;
-        let reader = Reader { http_port, ..Reader::new(directory.path())? };
-        // The shared nodes stand in for `skep dev`.
-        let dev = serde_json::json!({"tenant": {"api_key": cluster.tenant()?.api_key}});
-        fs::create_dir(reader.folder.join(".skep"))?;
-        fs::write(reader.folder.join(".skep/dev.json"), dev.to_string())?;
-        let steps = steps(&read(&root().join(page)))?;
-        compare(&steps, &reader.run(&steps, COMMANDS_WITHIN).await?)
+        follow_on(cluster, &read(&root().join(page))).await
     })
     .await;
+}
+
+#[tier::api]
+async fn the_commands_of_the_guide_to_sites_print_what_it_shows() {
+    on_shared_nodes(async |cluster| {
+        let page = "node/docs/guides/site.md";
+        if lacks_tools(page) {
+            return Ok(());
+        }
+        let free = listen().await?.local_addr()?;
+        let page = read(&root().join(page)).replace("127.0.0.1", &free.ip().to_string());
+        follow_on(cluster, &page.replace("9000", &free.port().to_string())).await
+    })
+    .await;
+}
+
+async fn follow_on(cluster: &Cluster, page: &str) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let http_port = cluster.url(0).rsplit(':').next().context("a port")?.parse()?;
+    let reader = Reader { http_port, ..Reader::new(directory.path())? };
+    // The shared nodes stand in for `skep dev`.
+    let dev = serde_json::json!({"tenant": {"api_key": cluster.tenant()?.api_key}});
+    fs::create_dir(reader.folder.join(".skep"))?;
+    fs::write(reader.folder.join(".skep/dev.json"), dev.to_string())?;
+    let steps = steps(page)?;
+    compare(&steps, &reader.run(&steps, COMMANDS_WITHIN).await?)
 }
 
 async fn check_with_tools(page: &str) -> Result<()> {
