@@ -24,6 +24,7 @@ pub mod raw;
 pub mod residency;
 pub mod routes;
 pub mod tree;
+pub mod website;
 
 pub use launch::corpus;
 pub use launch::{Ports, Probe, TenantKey, free_ports, until};
