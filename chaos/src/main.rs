@@ -15,6 +15,7 @@ mod sites;
 mod trace;
 mod workloads;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow};
@@ -24,7 +25,7 @@ use launch::signals::stop_requested;
 use report::Report;
 use scenarios::{
     Run, concurrency, crash_all, crash_one, damage, events, fair, fsync_order, give_way, greedy,
-    grow, job_owner, lasting, month, move_kills, once, partition, power_cut, rate, regions,
+    grow, job_owner, lasting, month, move_kills, nights, once, partition, power_cut, rate, regions,
     restart_all, revoke, rolling, uneven,
 };
 
@@ -103,7 +104,7 @@ struct Arguments {
     command: Command,
 }
 
-#[derive(Debug, Clone, Copy, Subcommand)]
+#[derive(Debug, Clone, Subcommand)]
 enum Command {
     /// Kill -9 of a random node during writes on all shards
     CrashOne {
@@ -243,6 +244,14 @@ enum Command {
     },
     /// Write with and without a standby, 80 ms away; check that other regions keep nothing
     Standby,
+    /// Crawl a changing site each night through outages, retries and kills: the collection follows it
+    Nights {
+        /// A folder whose HTML files with a `main` element are the site; a generated one by default
+        #[arg(long, value_name = "FOLDER")]
+        site: Option<PathBuf>,
+        #[arg(long, default_value_t = nights::NIGHTS)]
+        nights: u32,
+    },
     /// Check with strace that a write is acknowledged only after its log records are synced
     FsyncOrder,
     /// Run the scenarios on loopback briefly
@@ -343,6 +352,9 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
             regions::run(run, fault, rounds, documents).await
         }
         Command::Standby => regions::standby::run(run).await,
+        Command::Nights { site, nights } => {
+            Box::pin(nights::run(run, site.as_deref(), nights)).await
+        }
         Command::FsyncOrder => fsync_order::run(run).await,
         Command::Short => {
             in_turn(run, SHORT).await?;

@@ -14,6 +14,7 @@ pub(crate) mod job_owner;
 pub(crate) mod lasting;
 pub(crate) mod month;
 pub(crate) mod move_kills;
+pub(crate) mod nights;
 pub(crate) mod once;
 pub(crate) mod partition;
 pub(crate) mod power_cut;
