@@ -17,7 +17,7 @@ use crate::sso::provider::Provider;
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
-const REFUSING: [&str; 13] = [
+const REFUSING: [&str; 14] = [
     "POST /apfa/api/billing/checkout",
     "POST /openai/v1/embeddings",
     "POST /openai/v1/rerank",

@@ -13,7 +13,7 @@ use protocol::features::{Feature, Features};
 use protocol::records::timers::Queue;
 use protocol::records::{RecordId, Transaction, Write};
 use protocol::tenants::Tenant;
-use protocol::{TenantId, Time};
+use protocol::{KeyId, TenantId, Time};
 use web::app::App;
 use web::error::{Code, Problem, internal};
 use web::optimistic::contended;
@@ -65,9 +65,10 @@ pub(crate) async fn advance(app: App, tenant: TenantId, id: RecordId) -> Result<
     }
     while driver.is_running() {
         let Some(at) = driver.next_step().await? else { break };
-        if let Err(problem) = driver.work(at).await {
-            driver.set_back(at, &problem).await?;
-        }
+        driver.run.key = driver.current_key().await?;
+let Err(problem) = driver.work(at).await else { continue };
+let is_rotated = problem.code() == Code::NotFound && driver.current_key().await? != driver.run.key;
+if !is_rotated { driver.set_back(at, &problem).await?; }
     }
     let open = Vec::from_iter((0..driver.run.steps.len()).filter(|&at| driver.is_open(at)));
     if open.is_empty() || !driver.is_running() {
@@ -93,7 +94,9 @@ impl Driver {
         self.run.status == RunStatus::Running && !self.is_overdue()
     }
 
-    /// Whether a step runs, or waits for nothing but its time.
+    async fn current_key(&self) -> Result<Option<KeyId>, Problem> { self.app.current_key(self.tenant, self.run.key).await }
+
+/// Whether a step runs, or waits for nothing but its time.
     fn is_open(&self, at: usize) -> bool {
         let is_completed = |&need: &usize| self.run.steps[need].status == RunStatus::Completed;
         matches!(self.run.steps[at].status, RunStatus::Pending | RunStatus::Running)
