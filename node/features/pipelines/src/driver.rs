@@ -66,9 +66,12 @@ pub(crate) async fn advance(app: App, tenant: TenantId, id: RecordId) -> Result<
     while driver.is_running() {
         let Some(at) = driver.next_step().await? else { break };
         driver.run.key = driver.current_key().await?;
-let Err(problem) = driver.work(at).await else { continue };
-let is_rotated = problem.code() == Code::NotFound && driver.current_key().await? != driver.run.key;
-if !is_rotated { driver.set_back(at, &problem).await?; }
+        let Err(problem) = driver.work(at).await else { continue };
+        let is_rotated =
+            problem.code() == Code::NotFound && driver.current_key().await? != driver.run.key;
+        if !is_rotated {
+            driver.set_back(at, &problem).await?;
+        }
     }
     let open = Vec::from_iter((0..driver.run.steps.len()).filter(|&at| driver.is_open(at)));
     if open.is_empty() || !driver.is_running() {
@@ -94,9 +97,11 @@ impl Driver {
         self.run.status == RunStatus::Running && !self.is_overdue()
     }
 
-    async fn current_key(&self) -> Result<Option<KeyId>, Problem> { self.app.current_key(self.tenant, self.run.key).await }
+    async fn current_key(&self) -> Result<Option<KeyId>, Problem> {
+        self.app.current_key(self.tenant, self.run.key).await
+    }
 
-/// Whether a step runs, or waits for nothing but its time.
+    /// Whether a step runs, or waits for nothing but its time.
     fn is_open(&self, at: usize) -> bool {
         let is_completed = |&need: &usize| self.run.steps[need].status == RunStatus::Completed;
         matches!(self.run.steps[at].status, RunStatus::Pending | RunStatus::Running)
