@@ -12,6 +12,7 @@ use bytes::Bytes;
 use formats::{Origin, Place};
 use inference::ModelIdentity;
 use protocol::documents::Stage;
+use protocol::records::RecordKey;
 use protocol::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +41,7 @@ pub struct Document {
     /// The options of its job, if that anonymizes. A retry or a schedule keeps them with the document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anonymize: Option<AnonymizeOptions>,
-    /// The parts that a pipeline takes from step to step. No worker reads them.
+    /// The parts that a pipeline takes from step to step. No request can set them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub carried: Option<Box<Carried>>,
 }
@@ -54,6 +55,33 @@ pub struct Carried {
     /// When its page was fetched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_at: Option<protocol::Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<RunReading>,
+}
+
+/// The instructions of a run for the worker that fetches one of its pages.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunReading {
+    /// They hold in this job only, so a client gains nothing from a retry or an import of the document.
+    pub job: String,
+    /// `None` if unchanged pages are needed too.
+    pub stored: Option<StoredPages>,
+    /// Only for the first page of a crawl, whose own rules have the bounds of one job.
+    pub bounds: Option<CrawlBounds>,
+}
+
+/// Where a run stores its pages, and the hash of its steps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredPages {
+    pub recipe: String,
+    pub collections: Vec<Option<RecordKey>>,
+}
+
+/// The limits of a crawl over all its jobs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrawlBounds {
+    pub max_depth: u8,
+    pub max_pages: usize,
 }
 
 impl Document {
@@ -61,6 +89,15 @@ impl Document {
     #[must_use]
     pub fn new(id: String, content: String) -> Self {
         Self { id, content, ..Self::default() }
+    }
+
+    /// Adds the instructions of its run, if there are any.
+    #[must_use]
+    pub fn with_reading(mut self, reading: Option<RunReading>) -> Self {
+        if reading.is_some() {
+            self.carried.get_or_insert_default().reading = reading;
+        }
+        self
     }
 
     /// Whether its result has more than the output of the model.

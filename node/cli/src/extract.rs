@@ -48,6 +48,9 @@ pub struct CrawlArgs {
     /// Also fetch the pages in the sitemaps that robots.txt names, or else in /sitemap.xml
     #[arg(long, env = "SKEP_CRAWL_SITEMAPS")]
     sitemaps: bool,
+    /// Follow the frames of a page like its links
+    #[arg(long, env = "SKEP_CRAWL_FRAMES")]
+    frames: bool,
     /// Also fetch the pages in this sitemap
     #[arg(long, env = "SKEP_CRAWL_SITEMAP_URL", value_name = "URL")]
     sitemap_url: Option<String>,
@@ -118,6 +121,7 @@ pub async fn crawl(args: CrawlArgs, context: &Context) -> Result<(), Failure> {
         include: args.include,
         exclude: args.exclude,
         sitemaps: args.sitemaps,
+        frames: args.frames,
         sitemap_url: args.sitemap_url,
         ..NewCrawl::default()
     };

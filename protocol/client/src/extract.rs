@@ -42,6 +42,9 @@ pub struct NewCrawl {
     /// A sitemap or an index of sitemaps whose pages are fetched too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sitemap_url: Option<String>,
+    /// Whether the frames of a page count as its links.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub frames: bool,
 }
 
 #[derive(Serialize)]

@@ -10,7 +10,7 @@ use crate::outbound::{OutboundError, URL_BYTES_MAX};
 /// Sitemaps that one crawl reads, including indexes.
 pub const SITEMAPS_MAX: usize = 20;
 /// Entries of one sitemap, as its specification has it.
-const ENTRIES_MAX: usize = 50_000;
+pub const ENTRIES_MAX: usize = 50_000;
 
 /// The URLs that a sitemap lists, as they are written.
 #[derive(Debug, PartialEq, Eq)]

@@ -34,6 +34,9 @@ impl FromShape for Crawl {
         let sitemaps = object.optional("sitemaps", |wanted| {
             wanted.about("Also fetch the pages that the sitemaps of the site list").boolean()
         });
+        let frames = object.optional("frames", |wanted| {
+            wanted.about("Follow the frames of a page like its links").boolean()
+        });
         let rules = Rules {
             url: object.required("url", extract::url).unwrap_or_default(),
             include: object.optional("include", patterns).unwrap_or_default(),
@@ -41,6 +44,7 @@ impl FromShape for Crawl {
             format: object.optional("format", extract::format).unwrap_or_default(),
             sitemaps: sitemaps.unwrap_or_default(),
             sitemap_url: object.optional("sitemap_url", extract::url),
+            frames: frames.unwrap_or_default(),
             ..bounds(object, "max_depth", "max_pages")
         };
         let mut job = Submit::new(JobType::Crawl, vec![rules.document()]);

@@ -3,32 +3,39 @@
 //! Each task fetches a few pages. The log entry with its result adds the next task, whose input has the [`Frontier`]:
 //! the URLs that are still to be fetched, and those already seen. So a worker keeps no state of a crawl, and the loss
 //! of a node repeats at most one task.
-
-use std::collections::{BTreeSet, VecDeque};
+//!
+//! Those copies would grow with the square of a large site. So the crawl of a run ends its job with a [`Handover`] once
+//! it has found more pages than one job takes, and the run submits the rest as plain lists.
 
 use actors::task_lines;
-use actors::task_lines::Document;
+use actors::task_lines::{Document, RunReading};
 use actors::work::workload::{InvalidInput, Output, Workload};
 use actors::work::{TaskError, Worker, failed};
-use api::extract::{Extraction, Format};
+use api::extract::Format;
+use blobs::BLOB_BYTES_MAX;
 use bytes::Bytes;
-use fetch::extract::{ExtractError, Options, robots, spelling};
+use fetch::extract::Options;
 use fetch::outbound::parse_url;
 use futures::future::BoxFuture;
 use protocol::jobs::{Assignment, JobType};
 use protocol::models::Task as ModelTask;
 use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
-use url::Url;
 
-use super::extract;
 use super::retries::Retries;
+use super::{extract, reading};
 
+mod frontier;
 mod sitemaps;
+
+use frontier::final_url;
+pub use frontier::{Frontier, NotReached};
 
 pub const CONCURRENCY_MAX: usize = 10;
 pub const DEPTH_MAX: u8 = 10;
 pub const PAGES_MAX: usize = 500;
+pub const RUN_DEPTH_MAX: u8 = 100;
+pub const RUN_PAGES_MAX: usize = 50_000;
 pub const PATTERNS_MAX: usize = 20;
 pub const PATTERN_CHARS_MAX: usize = 200;
 
@@ -52,6 +59,9 @@ pub struct Rules {
     pub sitemaps: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sitemap_url: Option<String>,
+    /// Whether the frames of a page count as its links. Earlier releases refuse it too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub frames: bool,
 }
 
 impl Default for Rules {
@@ -67,6 +77,7 @@ impl Default for Rules {
             format,
             sitemaps: false,
             sitemap_url: None,
+            frames: false,
         }
     }
 }
@@ -115,6 +126,9 @@ impl Workload for Crawl {
     }
 
     fn protocol_version(&self, documents: &[Document]) -> u16 {
+        if documents.iter().filter_map(Rules::of).any(|rules| rules.frames) {
+            return ProtocolRange::SITES;
+        }
         let has_sitemaps = documents.iter().any(Rules::has_sitemaps);
         if has_sitemaps { ProtocolRange::ADMISSION } else { ProtocolRange::WORKLOADS }
     }
@@ -136,9 +150,11 @@ impl Workload for Crawl {
             let input = worker.blob(task, task.input).await?;
             let first = serde_json::Deserializer::from_slice(&input).into_iter::<Line>().next();
             let stored = first.transpose().map_err(failed)?.and_then(|line| line.frontier);
-            let mut frontier = stored.unwrap_or_else(|| Frontier::new(rules[0].clone()));
-            let options =
-                Options { format: frontier.rules.format, all_links: true, ..extract::OPTIONS };
+            let reading = reading::of(task, &documents[0]).cloned();
+            let bounds = reading.as_ref().and_then(|it| it.bounds);
+            let mut frontier = stored.unwrap_or_else(|| Frontier::new(rules[0].clone(), bounds));
+            let Rules { format, frames, .. } = frontier.rules;
+            let options = Options { format, frames, all_links: true, ..extract::OPTIONS };
             let retries = Retries::new(worker, task);
             let mut pages =
                 extract::pages(&retries, &documents, options, frontier.rules.concurrency).await?;
@@ -147,8 +163,19 @@ impl Workload for Crawl {
             if let Some(first) = first.filter(|_| has_sitemaps) {
                 documents[0].note = sitemaps::read(&retries, &mut frontier, &first).await?;
             }
-            pages.iter_mut().for_each(|page| frontier.advance(page));
-            Ok(Output { next: frontier.into_task(), ..extract::output(task, documents, pages) })
+            for page in &mut pages {
+                if let Some(error) = frontier.advance(page.as_ref().ok()) {
+                    *page = Err(error);
+                }
+            }
+            if frontier.is_for_run() {
+                let handover = task_lines::lines([Handover { frontier: Some(frontier) }]);
+                let room = BLOB_BYTES_MAX.saturating_sub(handover.len());
+                let output = extract::output(worker, task, documents, pages, room).await?;
+                return Ok(Output { lines: joined(&output.lines, &handover), ..output });
+            }
+            let output = extract::output(worker, task, documents, pages, BLOB_BYTES_MAX).await?;
+            Ok(Output { next: next_task(frontier, reading), ..output })
         })
     }
 }
@@ -165,101 +192,26 @@ struct Line {
     frontier: Option<Frontier>,
 }
 
-/// The progress of a crawl, which each task passes to the next.
-#[derive(Serialize, Deserialize)]
-struct Frontier {
-    rules: Rules,
-    /// Scheme, host and port of the first page after its redirects. Links to other origins are ignored.
-    origin: Option<String>,
-    /// URLs that are still to be fetched, each with its distance in links from the first page.
-    queue: VecDeque<(String, u8)>,
-    /// Number of pages that were ever queued.
-    found: usize,
-    /// Every URL that was queued or was the target of a redirect, in the form of [`spelling::of`].
-    seen: BTreeSet<String>,
+/// A further field in the last result of a job, if its run needs the frontier.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Handover {
+    pub frontier: Option<Frontier>,
 }
 
-impl Frontier {
-    fn new(mut rules: Rules) -> Self {
-        for pattern in rules.include.iter_mut().chain(&mut rules.exclude) {
-            *pattern = robots::pattern(pattern);
-        }
-        let queue = [(rules.url.clone(), 0)].into();
-        let seen = parse_url(&rules.url).iter().map(spelling::of).collect();
-        Self { rules, origin: None, queue, found: 1, seen }
-    }
-
-    /// Replaces the first page of the queue by its new links. If it redirects to a page that the crawl already has, its
-    /// result becomes an error, so that the content is returned and billed once. So does that of a link that redirects
-    /// to another origin or to an excluded path.
-    fn advance(&mut self, result: &mut Result<Extraction, ExtractError>) {
-        let (Some((asked, depth)), Ok(page)) = (self.queue.pop_front(), result.as_ref()) else {
-            return;
-        };
-        let mut is_duplicate = false;
-        if let Some(url) = final_url(page) {
-            self.origin.get_or_insert_with(|| url.origin().ascii_serialization());
-            if depth > 0 && self.excludes(&url) {
-                *result = Err(ExtractError::Excluded);
-                return;
-            }
-            let reached = spelling::of(&url);
-            let has_moved = !parse_url(&asked).is_ok_and(|asked| spelling::of(&asked) == reached);
-            is_duplicate = has_moved && !self.seen.insert(reached);
-        }
-        for url in page.links.iter().filter_map(|link| parse_url(&link.url).ok()) {
-            if !self.has_room(depth) {
-                break;
-            }
-            self.offer(url, depth);
-        }
-        if is_duplicate {
-            *result = Err(ExtractError::Duplicate);
-        }
-    }
-
-    /// Whether a page at this depth may add another link.
-    fn has_room(&self, depth: u8) -> bool {
-        depth < self.rules.max_depth && self.found < self.rules.max_pages
-    }
-
-    /// Queues a link of a page at this depth, unless it is unwanted or known.
-    fn offer(&mut self, url: Url, depth: u8) {
-        if self.wants(&url) && self.seen.insert(spelling::of(&url)) {
-            self.queue.push_back((url.into(), depth + 1));
-            self.found += 1;
-        }
-    }
-
-    /// Whether a link is within the origin and passes `include` and `exclude`.
-    fn wants(&self, url: &Url) -> bool {
-        (self.rules.include.is_empty() || is_in(&self.rules.include, url)) && !self.excludes(url)
-    }
-
-    /// Whether a URL has another origin or matches `exclude`.
-    fn excludes(&self, url: &Url) -> bool {
-        self.origin != Some(url.origin().ascii_serialization()) || is_in(&self.rules.exclude, url)
-    }
-
-    /// The input of the next task, and its number of documents. `None` ends the crawl.
-    fn into_task(self) -> Option<(Bytes, u32)> {
-        let single = Rules { max_depth: 0, format: self.rules.format, ..Rules::default() };
-        let line = |(url, _): &(String, u8)| Line {
-            document: Rules { url: url.clone(), ..single.clone() }.document(),
-            frontier: None,
-        };
-        let mut lines: Vec<_> =
-            self.queue.iter().take(JobType::Crawl.task_documents_max()).map(line).collect();
-        lines.first_mut()?.frontier = Some(self);
-        Some((task_lines::lines(&lines), lines.len() as u32))
-    }
+/// The input of the next task, and its number of documents. `None` ends the crawl.
+fn next_task(frontier: Frontier, reading: Option<RunReading>) -> Option<(Bytes, u32)> {
+    let reading = reading.map(|it| RunReading { bounds: None, ..it });
+    let line =
+        |page: Document| Line { document: page.with_reading(reading.clone()), frontier: None };
+    let mut lines: Vec<_> =
+        frontier.documents().take(JobType::Crawl.task_documents_max()).map(line).collect();
+    lines.first_mut()?.frontier = Some(frontier);
+    Some((task_lines::lines(&lines), lines.len() as u32))
 }
 
-fn final_url(page: &Extraction) -> Option<Url> {
-    parse_url(page.source.final_url.as_deref()?).ok()
-}
-
-fn is_in(patterns: &[String], url: &Url) -> bool {
-    let target = robots::Target::of(url);
-    patterns.iter().any(|pattern| target.matches(pattern))
+/// Adds the fields of a line of JSON to the last of some others.
+fn joined(lines: &[u8], more: &[u8]) -> Bytes {
+    let open = lines.strip_suffix(b"}\n").unwrap_or(lines);
+    let fields = more.strip_prefix(b"{").unwrap_or(more);
+    [open, fields].join(&b',').into()
 }

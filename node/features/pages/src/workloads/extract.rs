@@ -15,6 +15,8 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::Digest;
 use protocol::jobs::{Assignment, TaskResult};
 
+use super::cause::reason_of;
+use super::reading;
 use super::retries::Retries;
 
 pub(super) const OPTIONS: Options = Options {
@@ -22,6 +24,7 @@ pub(super) const OPTIONS: Options = Options {
     max_nodes: None,
     confidence: true,
     all_links: false,
+    frames: false,
     uses_cache: true,
 };
 pub(super) const PAGES_AT_ONCE: usize = 2;
@@ -42,7 +45,7 @@ impl Workload for Extract {
         Box::pin(async move {
             let retries = Retries::new(worker, task);
             let pages = pages(&retries, &documents, OPTIONS, PAGES_AT_ONCE).await?;
-            Ok(output(task, documents, pages))
+            output(worker, task, documents, pages, BLOB_BYTES_MAX).await
         })
     }
 }
@@ -94,46 +97,62 @@ fn is_html(content: &str) -> bool {
     !has_markdown && content.rsplit_once("\n\n").is_none_or(|(_, last)| last.contains('<'))
 }
 
-/// Writes one result line for each document. A page that exceeds its share of the blob fails.
-pub(super) fn output(task: Assignment, documents: Vec<Document>, pages: Vec<PageResult>) -> Output {
+/// Writes one result line for each document. A page that exceeds its share of `bytes_max` fails.
+pub(super) async fn output(
+    worker: &Worker,
+    task: Assignment,
+    documents: Vec<Document>,
+    pages: Vec<PageResult>,
+    bytes_max: usize,
+) -> Result<Output, TaskError> {
     let mut counts = TaskResult::none(task.input);
-    let source = ResultSource::named("extract@1", "dom_smoothie");
-    let line_bytes_max = BLOB_BYTES_MAX / documents.len().max(1);
-    let lines = task_lines::lines_by(documents.into_iter().zip(pages), |(document, page), out| {
-        let (sha256, units) =
-            (Digest::of(&document.content), protocol::windows::units(&document.content));
-        let why = match &page {
-            Ok(_) => format!("too_large: the result has more than {line_bytes_max} bytes"),
-            Err(error) => format!("{}: {error}", error.reason()),
-        };
-        let failure = ScoredText { sha256, result: Err(why), cached: false };
-        let failed = source.record(document.id.clone(), failure, task.attempt);
-        let failed = document.annotate(failed);
-        let done = page.ok().and_then(|mut page| {
-            page.unread.splice(..0, failed.unread.iter().cloned());
-            let unread = page.unread.clone();
-            let (status, tokens) = ("done".to_owned(), page.tokens.extracted);
-            let extraction = Some(Box::new(page));
-            let line = serde_json::to_vec(&Record {
-                status,
-                extraction,
-                unread,
-                error: None,
-                ..failed.clone()
-            });
-            Some((line.ok().filter(|line| line.len() < line_bytes_max)?, tokens))
-        });
-        if let Some((line, tokens)) = done {
-            counts.done += units;
-            counts.tokens += tokens;
-            out.extend(line);
-        } else {
-            counts.failed += units;
-            // Cannot fail: a record is serialized into a `Vec`.
-            let _ = serde_json::to_writer(out, &failed);
+    let line_bytes_max = bytes_max / documents.len().max(1);
+    let mut lines = Vec::new();
+    for (document, page) in documents.into_iter().zip(pages) {
+        let units = protocol::windows::units(&document.content);
+        let mut record = record(worker, task, document, page).await?;
+        let mut line = task_lines::lines([&record]);
+        if line.len() > line_bytes_max {
+            "failed".clone_into(&mut record.status);
+            record.error =
+                Some(format!("too_large: the result has more than {line_bytes_max} bytes"));
+            record.extraction = None;
+            record.unread.clear();
+            line = task_lines::lines([&record]);
         }
-    });
-    Output { lines, counts, next: None }
+        if record.error.is_some() {
+            counts.failed += units;
+        } else {
+            counts.done += units;
+            counts.tokens += record.extraction.map_or(0, |page| page.tokens.extracted);
+        }
+        lines.extend_from_slice(&line);
+    }
+    Ok(Output { lines: lines.into(), counts, next: None })
+}
+
+async fn record(
+    worker: &Worker,
+    task: Assignment,
+    document: Document,
+    page: PageResult,
+) -> Result<Record, TaskError> {
+    let error = match &page {
+        Ok(page) => reading::why_skipped(worker, task, &document, page).await?.map(str::to_owned),
+        Err(error) => Some(reason_of(error)),
+    };
+    let sha256 = Digest::of(&document.content);
+    let unscored = ScoredText { sha256, result: Err(String::new()), cached: false };
+    let source = ResultSource::named("extract@1", "dom_smoothie");
+    let bare = source.record(document.id.clone(), unscored, task.attempt);
+    let record = Record { error, ..document.annotate(bare) };
+    let Ok(mut page) = page else { return Ok(record) };
+    if record.error.is_some() {
+        return Ok(Record { extraction: Some(Box::new(reading::without_text(page))), ..record });
+    }
+    page.unread.splice(..0, record.unread.iter().cloned());
+    let unread = page.unread.clone();
+    Ok(Record { status: "done".to_owned(), extraction: Some(Box::new(page)), unread, ..record })
 }
 
 #[cfg(test)]

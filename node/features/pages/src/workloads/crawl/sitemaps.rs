@@ -3,10 +3,11 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use actors::work::TaskError;
-use fetch::extract::sitemap::{SITEMAPS_MAX, Sitemap};
+use fetch::extract::sitemap::{ENTRIES_MAX, SITEMAPS_MAX, Sitemap};
 use fetch::extract::{ExtractError, spelling};
-use fetch::outbound::parse_url;
+use fetch::outbound::{OutboundError, parse_url};
 
+use crate::workloads::cause::{Cause, reason_of};
 use crate::workloads::retries::Retries;
 use url::Url;
 
@@ -26,21 +27,35 @@ pub(super) async fn read(
     if frontier.rules.sitemaps {
         match retries.run(Some(first), || extractor.sitemaps_of(retries.grant(), first)).await? {
             Ok(named) => open.extend(named),
-            Err(error) => notes.push(unread("robots.txt", &error)),
+            Err(error) => {
+                if let Ok(url) = first.join("/robots.txt") {
+                    list_unread(frontier, &url, &error);
+                }
+                notes.push(unread("robots.txt", &error));
+            }
         }
     }
     frontier.origin = Some(first.origin().ascii_serialization());
-    while frontier.has_room(0) {
+    while frontier.takes_links(0) {
         let Some(url) = open.queue.pop_front() else {
-            if open.has_overflowed {
+            if let Some(url) = &open.first_left_out {
+                frontier.leave_out(url, format!("sitemap: a crawl reads {SITEMAPS_MAX} sitemaps"));
                 notes.push(format!("only {SITEMAPS_MAX} sitemaps were read"));
             }
             break;
         };
         match retries.run(Some(&url), || extractor.sitemap(retries.grant(), &url)).await? {
             Ok(Sitemap::Index(sitemaps)) => open.extend(sitemaps),
-            Ok(Sitemap::Pages(pages)) => add(frontier, pages, first).await,
-            Err(error) => notes.push(unread(url.as_str(), &error)),
+            Ok(Sitemap::Pages(pages)) => {
+                if pages.len() >= ENTRIES_MAX {
+                    frontier.leave_out(&url, format!("sitemap: read up to entry {ENTRIES_MAX}"));
+                }
+                add(frontier, pages, first).await;
+            }
+            Err(error) => {
+                list_unread(frontier, &url, &error);
+                notes.push(unread(url.as_str(), &error));
+            }
         }
     }
     Ok((!notes.is_empty()).then(|| notes.join("; ")))
@@ -49,7 +64,7 @@ pub(super) async fn read(
 async fn add(frontier: &mut Frontier, pages: Vec<String>, first: &Url) {
     let first = spelling::of(first);
     for page in pages {
-        if !frontier.has_room(0) {
+        if !frontier.takes_links(0) {
             return;
         }
         if let Some(url) = parse_url(&page).ok().filter(|url| spelling::of(url) != first) {
@@ -57,6 +72,14 @@ async fn add(frontier: &mut Frontier, pages: Vec<String>, first: &Url) {
         }
         // The patterns of a crawl may refuse all 50,000 entries.
         tokio::task::consume_budget().await;
+    }
+}
+
+/// Many sites have no sitemap, so only one that may exist counts as not reached.
+fn list_unread(frontier: &mut Frontier, url: &Url, error: &ExtractError) {
+    let is_too_large = matches!(error, ExtractError::Outbound(OutboundError::TooLarge(_)));
+    if is_too_large || Cause::of(&reason_of(error)) == Cause::Outage {
+        frontier.leave_out(url, format!("sitemap: {error}"));
     }
 }
 
@@ -69,7 +92,7 @@ fn unread(file: &str, error: &ExtractError) -> String {
 struct Open {
     queue: VecDeque<Url>,
     seen: BTreeSet<String>,
-    has_overflowed: bool,
+    first_left_out: Option<Url>,
 }
 
 impl Open {
@@ -80,7 +103,7 @@ impl Open {
                 continue;
             }
             if self.seen.len() == SITEMAPS_MAX {
-                self.has_overflowed = true;
+                self.first_left_out.get_or_insert(url);
                 return;
             }
             self.seen.insert(spelling);
