@@ -123,8 +123,20 @@ pub enum Guard {
 pub struct Step {
     pub definition: PipelineStep,
     pub status: RunStatus,
-    /// Each job after the first has the documents that failed in the one before.
+    /// An attempt has several, one after the other, if its documents do not fit into one.
     pub jobs: Vec<RecordKey>,
+    /// The place in `jobs` at which a crawl last began anew; the last one if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_job: Option<usize>,
+    /// The results of its last job are not counted yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_uncounted: bool,
+    /// The documents that its jobs have had no room for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rest: Option<Rest>,
+    /// The progress of a crawl that needs further jobs, as JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frontier: Option<Blob>,
     /// Attempts that have ended.
     pub attempts: u32,
     pub counts: StepCounts,
@@ -147,6 +159,16 @@ pub struct Step {
     pub recall: Option<f32>,
     pub started_at: Option<Time>,
     pub ended_at: Option<Time>,
+}
+
+/// The place among the documents of a step at which its next job begins.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Rest {
+    pub part: usize,
+    /// Within the part.
+    pub document: usize,
+    /// Only documents that have failed are taken.
+    pub is_retry: bool,
 }
 
 impl Run {
@@ -288,6 +310,10 @@ impl Step {
             definition,
             status: RunStatus::Pending,
             jobs: Vec::new(),
+            first_job: None,
+            is_uncounted: false,
+            rest: None,
+            frontier: None,
             attempts: 0,
             counts: StepCounts::default(),
             rejected: None,
@@ -305,7 +331,7 @@ impl Step {
     }
 
     fn blobs(&self) -> impl Iterator<Item = Blob> {
-        [self.rejected, self.unchanged].into_iter().flatten()
+        [self.rejected, self.unchanged, self.frontier].into_iter().flatten()
     }
 
     /// The jobs of all attempts.

@@ -10,6 +10,8 @@ use api::jobs::Record;
 use api::pipelines::{RejectedDocument, StepType};
 use jobs::result_lines::lines;
 use jobs::runs::{InputKind, Run, Step, dated};
+pub(crate) use pages::workloads::cause::Cause;
+use pages::workloads::reading::{PageText, title_in};
 use protocol::documents::Stage;
 use protocol::jobs::{Blob, Job, Status, Task, TaskState};
 use protocol::{Digest, JobId, TenantId};
@@ -18,6 +20,7 @@ use web::app::App;
 use web::error::{Code, Problem, internal};
 use web::reads;
 
+use crate::driver::NOT_REACHED;
 use crate::graph::{Graph, Source};
 
 /// A reader of the documents that reach one step.
@@ -30,6 +33,8 @@ pub(crate) struct Flow<'a> {
     parts: VecDeque<Part>,
     /// The ids of the documents that were rejected or have been read.
     passed: HashSet<String>,
+    /// Whether two parts may have the same document.
+    may_repeat: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -52,9 +57,9 @@ impl<'a> Flow<'a> {
         let input = run.input.as_ref().ok_or_else(|| internal(()))?;
         let mut passed = HashSet::new();
         for earlier in graph.before(at) {
-            passed.extend(
-                rejected(app, tenant, &run.steps[earlier]).await?.into_iter().map(|it| it.id),
-            );
+            let all = rejected(app, tenant, &run.steps[earlier]).await?.into_iter();
+            // Another crawl may have reached the page.
+            passed.extend(all.filter(|it| it.status != NOT_REACHED).map(|it| it.id));
         }
         let mut parts = VecDeque::new();
         for source in graph.sources(at) {
@@ -65,8 +70,8 @@ impl<'a> Flow<'a> {
             let step = &run.steps[source];
             let kind = step.definition.kind;
             // Each attempt of a crawl begins anew.
-            let replaced =
-                if kind == StepType::Crawl { step.jobs.len().saturating_sub(1) } else { 0 };
+            let last = step.jobs.len().saturating_sub(1);
+            let replaced = if kind == StepType::Crawl { step.first_job.unwrap_or(last) } else { 0 };
             for id in step.job_ids().skip(replaced) {
                 let tasks = job(app, tenant, id).await?.tasks;
                 parts.extend(tasks.into_iter().map(|task| Part::Results { kind, job: id, task }));
@@ -74,7 +79,20 @@ impl<'a> Flow<'a> {
         }
         let date =
             matches!(input.kind, InputKind::OneUrl | InputKind::Urls).then_some(run.date.as_str());
-        Ok(Self { app, tenant, date, parts, passed })
+        let may_repeat = !matches!(graph.sources(at)[..], [Source::Step(_)]);
+        Ok(Self { app, tenant, date, parts, passed, may_repeat })
+    }
+
+    /// Has the effect of so many calls of [`Self::next`].
+    pub(crate) async fn skip(&mut self, parts: usize) -> Result<(), Problem> {
+        for _ in 0..parts {
+            if self.may_repeat {
+                self.next().await?;
+            } else {
+                self.parts.pop_front();
+            }
+        }
+        Ok(())
     }
 
     /// The next documents, which may be none; `None` after the last.
@@ -125,21 +143,17 @@ impl<'a> Flow<'a> {
 /// A document as a step passes it on.
 fn after(kind: StepType, job: JobId, document: Document, record: Record) -> Document {
     let Document { id, mut content, carried, .. } = document;
-    let Carried { mut title, file, mut stages } = *carried.unwrap_or_default();
+    let Carried { mut title, file, mut stages, mut read_at, .. } = *carried.unwrap_or_default();
     let mut input_sha256 = record.provenance.sha256;
     if let Some(page) = record.extraction {
+        PageText { title, content } = PageText::of(&page);
+        let fetched_at = page.source.fetched_at.as_deref().and_then(|at| web::query::time(at).ok());
+        read_at = fetched_at.or(read_at);
         input_sha256 = page.source.sha256;
-        content = page.content.unwrap_or_default();
-        title = page.title.as_deref().map(formats::title_of);
-        // As a part of the text, the title is scanned and anonymized.
-        if let Some(title) = title.as_ref().filter(|&title| !content.contains(title)) {
-            content = format!("{title}\n\n{content}");
-        }
     }
     if let Some(anonymized) = record.anonymized {
         content = anonymized.text;
-        let first_line = || formats::title_of(content.lines().next().unwrap_or_default());
-        title = title.map(|title| if content.contains(&title) { title } else { first_line() });
+        title = title.map(|title| title_in(&content, title));
     }
     stages.push(Stage {
         kind: kind.name().to_owned(),
@@ -148,7 +162,7 @@ fn after(kind: StepType, job: JobId, document: Document, record: Record) -> Docu
         input_sha256,
         output_sha256: Digest::of(&content).to_string(),
     });
-    let carried = Some(Box::new(Carried { title, file, stages }));
+    let carried = Some(Box::new(Carried { title, file, stages, read_at, reading: None }));
     Document { unread: record.unread, carried, ..Document::new(id, content) }
 }
 

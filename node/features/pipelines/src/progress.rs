@@ -37,7 +37,10 @@ pub(crate) async fn shown(app: &App, tenant: TenantId, run: &Run) -> Result<Pipe
             };
             shown.counts.total = step.counts.done + open;
             shown.counts.done += share(job.counts.done);
-            shown.counts.failed = share(job.counts.failed);
+            // A job of pages counts the unchanged ones as failed, and only its results tell them apart.
+            if run.recipe.is_none() || !job.lifecycle.profile().kind.fetches() {
+                shown.counts.failed = share(job.counts.failed);
+            }
             let end = Estimate::of(app, tenant, &job).await?.end();
             measured = end
                 .or_else(|| job.status.is_terminal().then_some(now))

@@ -1,30 +1,52 @@
 //! The steps that are jobs. The first attempt gets all documents that reach the step, and each later one gets those that
-//! failed in the attempt before.
+//! failed in the attempt before. Documents that do not fit into one job go into the next, when that one has ended.
+
+use std::collections::HashSet;
 
 use actors::task_lines::Document;
-use actors::verdict::is_attack;
 use api::anonymize::{AnonymizeOptions, Mode};
-use api::pipelines::{StepCounts, StepOptions};
+use api::pipelines::StepOptions;
 use jobs::inputs::Tasks;
-use jobs::runs::{InputKind, Step, dated};
+use jobs::runs::{Rest, Step};
 use jobs::submission::task_size;
-use pages::workloads::crawl::Rules;
 use protocol::admission::{Demand, Payer};
-use protocol::jobs::{Command, Job, JobProfile, JobSpec, JobType, RetrySpec, Status};
+use protocol::jobs::{
+    Command, JOB_DOCUMENTS_MAX, Job, JobProfile, JobSpec, JobType, RetrySpec, Status,
+};
 use protocol::models::{BUILT_IN, ModelId, Source, THOROUGH};
 use protocol::records::{Admission, RecordKey, Transaction};
 use protocol::tenants::Tenant;
-use protocol::{JobId, Name};
+use protocol::versions::ProtocolRange;
+use protocol::{JobId, Name, windows};
 use web::error::{Code, Problem, internal};
 use web::{closed, model_choice};
 
-use super::{Driver, FAILED, QUARANTINED, rejection};
+use super::{Driver, FAILED};
 use crate::flow::{self, Flow};
 
+mod reading;
+mod results;
+
+/// The record of a run names each of its jobs, and has at most 64 KiB.
+const RUN_JOBS_MAX: usize = 500;
+
+/// The job that is being filled.
+struct NextJob<'a> {
+    id: JobId,
+    kind: JobType,
+    tasks: Tasks<'a>,
+    units_max: u64,
+}
+
 impl Driver {
-    /// Submits the job of the next attempt of a step.
+    /// Submits the next job of a step.
     pub(super) async fn submit(&mut self, at: usize, kind: JobType) -> Result<(), Problem> {
         let mut step = self.begun(at);
+        if step.is_uncounted && kind != JobType::Crawl {
+            // The step was stopped while its job was open. Its verdicts must not be lost.
+            return self.commit_step(at, step, Transaction::default()).await;
+        }
+        self.check_job_count()?;
         let options = step.definition.options.clone();
         let profile = self.profile(&step, kind);
         let (grant, tenant) = self.admit(closed::needs_of_job(&profile)).await?;
@@ -32,7 +54,11 @@ impl Driver {
             model: self.model(kind, &options, tenant.as_ref()).await?,
             ..JobSpec::default()
         };
-        let previous = match step.job_ids().next_back().filter(|_| kind != JobType::Crawl) {
+        let previous = match step
+            .job_ids()
+            .next_back()
+            .filter(|_| kind != JobType::Crawl && step.rest.is_none())
+        {
             Some(id) => Some(flow::job(&self.app, self.tenant, id).await?),
             None => None,
         };
@@ -41,11 +67,18 @@ impl Driver {
         let size = |documents: usize| {
             task_size(&app, &spec, documents.max(expected)).min(kind.task_documents_max())
         };
-        let mut tasks =
-            Tasks::new(&app, grant, tenant.and_then(|it| it.limits().max_documents), &size)
-                .timed(spec.model);
-        let count = self.fill(&mut tasks, at, kind, previous.as_ref()).await?;
-        if count == 0 {
+        let units_max = self.job_units_max(tenant.as_ref());
+        let tasks = Tasks::new(&app, grant, tenant.and_then(|it| it.limits().max_documents), &size)
+            .timed(spec.model);
+        let id = JobId(base::clock::new_id().as_u128());
+        let mut next = NextJob { id, kind, tasks, units_max };
+        match kind == JobType::Crawl {
+            true => self.fill_crawl(&mut next, at, &mut step).await?,
+            false => self.fill(&mut next, at, &mut step).await?,
+        }
+        let mut tasks = next.tasks;
+        tasks.flush().await?;
+        if tasks.units() == 0 {
             let rejected = flow::rejected(&self.app, self.tenant, &step).await?;
             return self.settle(at, step, &rejected).await;
         }
@@ -62,16 +95,12 @@ impl Driver {
             idempotency: None,
         };
         let tasks = tasks.store(app.grant(self.tenant, demand).await?).await?;
-        let id = JobId(base::clock::new_id().as_u128());
         let command = match retried {
             Some(job) => Command::Retry { job: job.id, retry: RetrySpec { id, tasks }, billing },
             None => Command::EnqueueWithDetails { id, profile, spec, tasks, billing },
         };
         step.jobs.push(RecordKey::of_id(id));
-        step.counts = match kind == JobType::Crawl {
-            true => StepCounts::default(),
-            false => StepCounts { total: step.counts.done + count, failed: 0, ..step.counts },
-        };
+        step.is_uncounted = true;
         self.commit_step(
             at,
             step,
@@ -80,96 +109,58 @@ impl Driver {
         .await
     }
 
-    /// Counts the results of a job that has ended, and ends the attempt.
-    pub(super) async fn take_results(&mut self, at: usize, id: JobId) -> Result<(), Problem> {
-        let mut step = self.begun(at);
-        let kind = step.definition.kind;
-        let job = flow::job(&self.app, self.tenant, id).await?;
-        if job.lifecycle.profile().kind == JobType::Crawl && job.status != Status::Completed {
-            let cause = job.lifecycle.failure.as_ref().map(ToString::to_string);
-            let cause = cause.unwrap_or_else(|| format!("its job is {}", job.status.name()));
-            let detail = format!("the crawl did not finish: {cause}");
-            return Err(Problem::new(Code::Conflict).detail(detail));
+    fn check_job_count(&self) -> Result<(), Problem> {
+        if self.run.steps.iter().map(|step| step.jobs.len()).sum::<usize>() < RUN_JOBS_MAX {
+            return Ok(());
         }
-        let mut rejected = flow::rejected(&self.app, self.tenant, &step).await?;
-        rejected.retain(|earlier| earlier.status == QUARANTINED);
-        for (number, &task) in (0..).zip(&job.tasks) {
-            let why = flow::why_unfinished(&job, number);
-            for (document, result) in
-                flow::outcomes(&self.app, self.tenant, kind, task, &why).await?
-            {
-                step.counts.done += u32::from(result.is_ok());
-                step.counts.partly_read +=
-                    u32::from(result.as_ref().is_ok_and(|it| !it.unread.is_empty()));
-                match result.map(|record| record.verdict.filter(|verdict| is_attack(verdict))) {
-                    Ok(None) => {}
-                    Ok(Some(attack)) => rejected.push(rejection(
-                        &step,
-                        document,
-                        QUARANTINED,
-                        &attack.reasons.join(", "),
-                    )),
-                    Err(why) => rejected.push(rejection(&step, document, FAILED, &why)),
-                }
-            }
-        }
-        self.settle(at, step, &rejected).await
+        let detail = format!(
+            "a run has at most {RUN_JOBS_MAX} jobs: divide its work, or raise max_documents"
+        );
+        Err(Problem::new(Code::Conflict).detail(detail))
     }
 
-    /// Adds the documents of an attempt to its tasks, and returns their number.
-    async fn fill(
-        &self,
-        tasks: &mut Tasks<'_>,
-        at: usize,
-        kind: JobType,
-        previous: Option<&Job>,
-    ) -> Result<u32, Problem> {
-        let definition = &self.run.steps[at].definition;
-        let mut count = 0;
-        if kind == JobType::Crawl {
-            tasks.add(self.crawl(at).await?.document()).await?;
-            count += 1;
-        } else if let Some(job) = previous {
-            for &task in &job.tasks {
-                let outcomes =
-                    flow::outcomes(&self.app, self.tenant, definition.kind, task, "").await?;
-                for (document, _) in outcomes.into_iter().filter(|(_, result)| result.is_err()) {
-                    tasks.add(document).await?;
-                    count += 1;
-                }
-            }
-        } else {
-            let anonymize = (kind == JobType::Anonymize).then(|| anonymizing(&definition.options));
-            let mut flow = Flow::new(&self.app, self.tenant, &self.run, at).await?;
-            while let Some(documents) = flow.next().await? {
-                for document in documents {
-                    tasks.add(Document { anonymize: anonymize.clone(), ..document }).await?;
-                    count += 1;
-                }
-            }
+    /// The size at which a job is left for the next one.
+    fn job_units_max(&self, tenant: Option<&Tenant>) -> u64 {
+        // An owner of an earlier release would end the step after its first job.
+        if self.app.check_protocol(ProtocolRange::SITES).is_err() {
+            return u64::MAX;
         }
-        tasks.flush().await?;
-        Ok(count)
+        let of_plan = tenant.and_then(|it| it.limits().max_documents).unwrap_or(u64::MAX);
+        of_plan.clamp(1, JOB_DOCUMENTS_MAX.into())
     }
 
-    /// The rules of a crawl. The URL of the run replaces that of the step.
-    async fn crawl(&self, at: usize) -> Result<Rules, Problem> {
-        let options = self.run.steps[at].definition.options.clone();
-        let mut url = options.url.map(|url| dated(&url, &self.run.date));
-        if self.run.input.as_ref().is_some_and(|input| input.kind == InputKind::OneUrl) {
-            let given = Flow::new(&self.app, self.tenant, &self.run, at).await?.next().await?;
-            url = given.unwrap_or_default().pop().map(|document| document.id);
+    /// Adds documents until the job is full, and notes in the step where the rest begins.
+    async fn fill(&self, job: &mut NextJob<'_>, at: usize, step: &mut Step) -> Result<(), Problem> {
+        let all = Rest { is_retry: !step.jobs.is_empty(), ..Rest::default() };
+        let mut rest = step.rest.take().unwrap_or(all);
+        let rejected = flow::rejected(&self.app, self.tenant, step).await?.into_iter();
+        let failed: HashSet<_> =
+            rejected.filter(|it| it.status == FAILED).map(|it| it.id).collect();
+        let anonymize =
+            (job.kind == JobType::Anonymize).then(|| anonymizing(&step.definition.options));
+        let reading = self.run_reading(job, at);
+        step.counts.total = step.counts.done;
+        step.counts.failed = 0;
+        let mut flow = Flow::new(&self.app, self.tenant, &self.run, at).await?;
+        flow.skip(rest.part).await?;
+        while let Some(documents) = flow.next().await? {
+            for (number, document) in documents.into_iter().enumerate().skip(rest.document) {
+                if rest.is_retry && !failed.contains(&document.id) {
+                    continue;
+                }
+                let taken = job.tasks.units();
+                if taken > 0 && taken + u64::from(windows::units(&document.content)) > job.units_max
+                {
+                    step.rest = Some(Rest { document: number, ..rest });
+                    return Ok(());
+                }
+                let document = Document { anonymize: anonymize.clone(), ..document };
+                job.tasks.add(document.with_reading(reading.clone())).await?;
+                step.counts.total += 1;
+            }
+            rest = Rest { part: rest.part + 1, document: 0, ..rest };
         }
-        let usual = Rules::default();
-        Ok(Rules {
-            url: url.unwrap_or_default(),
-            max_depth: options.max_depth.unwrap_or(usual.max_depth),
-            max_pages: options.max_pages.unwrap_or(usual.max_pages),
-            include: options.include.unwrap_or_default(),
-            exclude: options.exclude.unwrap_or_default(),
-            sitemaps: options.sitemaps.unwrap_or_default(),
-            ..usual
-        })
+        Ok(())
     }
 
     fn profile(&self, step: &Step, kind: JobType) -> JobProfile {
