@@ -68,6 +68,7 @@ pub struct RunReading {
     pub stored: Option<StoredPages>,
     /// Only for the first page of a crawl, whose own rules have the bounds of one job.
     pub bounds: Option<CrawlBounds>,
+    pub render: api::extract::Render,
 }
 
 /// Where a run stores its pages, and the hash of its steps.

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::extract::Render;
 use crate::files::Unread;
 use crate::records::Versioned;
 
@@ -64,6 +65,8 @@ pub struct StepOptions {
     pub sitemaps: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frames: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub render: Option<Render>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_partial: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -242,7 +242,7 @@ impl Driver {
 
 const QUARANTINED: &str = "quarantined";
 const FAILED: &str = "failed";
-const NOT_REACHED: &str = "not_reached";
+pub(crate) const NOT_REACHED: &str = "not_reached";
 
 fn rejection(step: &Step, document: Document, status: &str, reason: &str) -> RejectedDocument {
     RejectedDocument {

@@ -50,7 +50,8 @@ pub(crate) fn read(object: &mut Object<'_, '_>) -> Option<StepOptions> {
         exclude: object.optional("exclude", patterns),
         sitemaps: object
             .optional("sitemaps", |it| it.about("crawl: also read the sitemaps").boolean()),
-        frames: object.optional("frames", |it| it.about("crawl: also follow frames").boolean()),
+        render: object.optional("render", pages::extract::render),
+frames: object.optional("frames", |it| it.about("crawl: also follow frames").boolean()),
 allow_partial: object.optional("allow_partial", |it| it.about("crawl: the run completes although a limit has cut it short").boolean()),
 prune: object.optional("prune", |it| it.about("store: delete the documents of pages that are gone").boolean()),
 max_deleted_percent: object.optional("max_deleted_percent", |it| it.about("store: the step fails if it would prune more; 25 if absent").integer(0..=100)),
@@ -78,7 +79,7 @@ depth: object.optional("depth", |it| word(it.about("scan"), &["fast", "thorough"
 /// The first option that a type does not take.
 pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
     let of_type: &[&str] = match kind {
-        StepType::Extract => &[],
+        StepType::Extract => &["render"],
         StepType::Crawl => &[
             "url",
             "max_depth",
@@ -88,6 +89,7 @@ pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
             "sitemaps",
             "frames",
             "allow_partial",
+            "render",
         ],
         StepType::Scan => &["depth", "source", "max_quarantined_percent"],
         StepType::Anonymize => &["entities", "mode"],
@@ -105,6 +107,7 @@ pub(crate) fn unfit(kind: StepType, options: &StepOptions) -> Option<String> {
 /// Whether nodes before [`ProtocolRange::SITES`](protocol::versions::ProtocolRange::SITES) would misread the options.
 pub(crate) fn are_of_sites(options: &StepOptions) -> bool {
     [options.frames, options.allow_partial, options.prune].iter().any(Option::is_some)
+        || options.render.is_some()
         || options.max_pages > Some(PAGES_MAX)
         || options.max_depth > Some(DEPTH_MAX)
 }

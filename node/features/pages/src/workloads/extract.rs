@@ -72,7 +72,10 @@ async fn page(
     let extractor = retries.extractor();
     let content = document.content.trim();
     if let Some(url) = parse_url(content).ok().filter(|_| !content.contains(char::is_whitespace)) {
-        return retries.run(Some(&url), || extractor.url(retries.grant(), content, options)).await;
+        let render = reading::of(retries.task, document).map(|it| it.render).unwrap_or_default();
+        return retries
+            .run(Some(&url), || extractor.url_rendered(retries.grant(), content, options, render))
+            .await;
     }
     let media_type =
         if is_html(content) { "text/html; charset=utf-8" } else { "text/plain; charset=utf-8" };

@@ -23,7 +23,7 @@ const REPEATS_MAX: u32 = 5;
 /// The pauses of one attempt of a task.
 pub(super) struct Retries<'a> {
     worker: &'a Worker,
-    task: Assignment,
+    pub(super) task: Assignment,
     began: Instant,
     /// Earliest time of the next request, by origin.
     not_before: Mutex<BTreeMap<String, Instant>>,

@@ -117,7 +117,11 @@ impl Driver {
 fn cut_short(run: &Run) -> Option<String> {
     let strict = run.readers().filter(|step| step.definition.options.allow_partial != Some(true));
     let count: u32 = strict.map(|step| step.counts.not_reached).sum();
-    (count > 0).then(|| format!("at least {count} pages were not reached: raise max_pages or max_depth, or set allow_partial"))
+    (count > 0).then(|| {
+        format!(
+            "at least {count} pages or sitemaps were not reached; the rejected documents say why"
+        )
+    })
 }
 
 /// Erases the documents of a job whose step has this status, and its results unless there is a placeholder.

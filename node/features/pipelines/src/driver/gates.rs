@@ -31,7 +31,7 @@ impl Driver {
         let mut tolerated = options.max_failed_percent;
         if tolerated.is_none() && step.definition.kind == StepType::Crawl && has_pages {
             // Most sites have a dead link.
-            failed.retain(|it| Cause::of(&it.reason) == Cause::Outage);
+            failed.retain(|it| is_down(&it.reason));
             tolerated = Some(OUTAGE_PERCENT_MAX);
         } else if step.definition.kind == StepType::Extract && prunes {
             failed.retain(|it| Cause::of(&it.reason) != Cause::Gone);
@@ -50,5 +50,14 @@ impl Driver {
             "{} of {total} documents are quarantined, which is more than {percent} %",
             counts.quarantined
         ))
+    }
+}
+
+/// A site that refuses the crawler is as good as down.
+fn is_down(reason: &str) -> bool {
+    match Cause::of(reason) {
+        Cause::Outage => true,
+        Cause::Unusable => reason.starts_with("status"),
+        Cause::Gone => false,
     }
 }

@@ -48,7 +48,9 @@ impl Driver {
         }
         self.check_job_count()?;
         let options = step.definition.options.clone();
-        let profile = self.profile(&step, kind);
+        let mut profile = self.profile(&step, kind);
+        profile.price_percent *=
+            pages::extract::units_max(&self.app, options.render.unwrap_or_default())? as u16;
         let (grant, tenant) = self.admit(closed::needs_of_job(&profile)).await?;
         let spec = JobSpec {
             model: self.model(kind, &options, tenant.as_ref()).await?,

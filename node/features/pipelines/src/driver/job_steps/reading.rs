@@ -83,6 +83,7 @@ impl Driver {
             job: job.id.to_string(),
             stored: self.stored_pages(at),
             bounds: None,
+            render: self.run.steps[at].definition.options.render.unwrap_or_default(),
         })
     }
 
