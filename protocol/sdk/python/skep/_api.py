@@ -53,6 +53,7 @@ from .types import (
     CreateAccessToken,
     CreateAnalysis,
     CreateDocument,
+    CreateFeedToken,
     CreateJoinToken,
     CreateKey,
     CreateMbom,
@@ -198,6 +199,7 @@ from .types import (
     PutSourceSettings,
     PutTenantConfig,
     PutUser,
+    PutWebhookHeaders,
     QuarantinedDocument,
     QuarantineListQuery,
     Question,
@@ -215,6 +217,8 @@ from .types import (
     Region,
     RegionsPreviewPromotionQuery,
     RejectedDocument,
+    ReleasedDocuments,
+    ReleaseDocuments,
     ReleasedPassage,
     ReleasePassage,
     RequestPasswordReset,
@@ -274,6 +278,7 @@ from .types import (
     Trust,
     UpdateDocument,
     UpdateIncident,
+    UpdateSchedule,
     UpdateTenant,
     Upload,
     UploadedFile,
@@ -1345,6 +1350,16 @@ class FeedApi(Resource):
         call = Call("GET", "/v1/events", query=query, last_event_id=last_event_id)
         return self._client.events(FeedEvent, call)
 
+    def create_token(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[CreateFeedToken],
+    ) -> AccessToken:
+        """Issue a token that only reads the feed, for the URL of an `EventSource`."""
+        call = Call("POST", "/v1/events/tokens", body=given(body), key=idempotency_key or new_key())
+        return self._client.json(AccessToken, call)
+
 
 class FeedbackApi(Resource):
     def list(self, **query: Unpack[FeedbackListQuery]) -> Pages[Feedback]:
@@ -2186,6 +2201,23 @@ class RunsApi(Resource):
         call = Call("GET", f"/v1/runs/{segment(id)}/rejected", query=query)
         return Pages(self._client, RejectedDocument, call)
 
+    def release(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ReleaseDocuments],
+    ) -> ReleasedDocuments:
+        """Release quarantined documents; the next run of the pipeline stores these exact texts."""
+        call = Call(
+            "POST",
+            f"/v1/runs/{segment(id)}/release",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(ReleasedDocuments, call)
+
     def retry(
         self,
         id: str,
@@ -2302,6 +2334,27 @@ class SchedulesApi(Resource):
     def get(self, id: str, /, **query: Unpack[ReadQuery]) -> Schedule:
         """One schedule."""
         call = Call("GET", f"/v1/schedules/{segment(id)}", query=query)
+        return self._client.json(Schedule, call)
+
+    def update(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        if_match: int | None = None,
+        **body: Unpack[UpdateSchedule],
+    ) -> Schedule:
+        """Change the timetable or the work of a schedule; from now on it counts for the key of this
+        request.
+        """
+        call = Call(
+            "PATCH",
+            f"/v1/schedules/{segment(id)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+            if_match=if_match,
+        )
         return self._client.json(Schedule, call)
 
     def backfill(
@@ -3151,6 +3204,23 @@ class WebhooksApi(Resource):
             key=idempotency_key or new_key(),
         )
         return self._client.json(WebhookDelivery, call)
+
+    def put_headers(
+        self,
+        id: str | int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[PutWebhookHeaders],
+    ) -> Webhook:
+        """Replace all secret headers of a webhook, also for its pending deliveries."""
+        call = Call(
+            "PUT",
+            f"/v1/webhooks/{segment(id)}/headers",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(Webhook, call)
 
     def pause(self, id: str | int, /, *, idempotency_key: str | None = None) -> Webhook:
         """Pause a webhook: it gets no new events, and its pending deliveries fail."""

@@ -94,6 +94,7 @@ Priority = Literal["low", "normal", "high", "urgent"]
 Rating = Literal["up", "down"]
 #: The state of a region, as the node that answers sees it.
 RegionState = Literal["ready", "moving", "promoting", "unreachable"]
+Render = Any
 Right = Literal["monitor", "read", "tenants", "cluster", "all"]
 #: The state of a run, or of one of its steps.
 RunStatus = Literal["pending", "running", "completed", "failed", "cancelled"]
@@ -335,8 +336,8 @@ class AuditDetail:
     a collection.
     """
     target: str
-    """`user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME` or
-    `sign_in:rules`.
+    """`user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME`,
+    `plan:NAME` or `sign_in:rules`.
     """
 
 
@@ -423,6 +424,8 @@ class AuditRetention:
 
 
 class BackfillSchedule(TypedDict):
+    again: NotRequired[bool | None]
+    """Also the ticks that have run"""
     from_: datetime | str
     """The earliest tick"""
     to: datetime | str
@@ -870,6 +873,11 @@ class CreateDocument(TypedDict, total=False):
     title: str | None
 
 
+class CreateFeedToken(TypedDict, total=False):
+    ttl_s: int | None
+    """Seconds until it expires; a day if absent"""
+
+
 class CreateJoinToken(TypedDict, total=False):
     ttl_s: int | None
     """Seconds for which the token is valid"""
@@ -984,7 +992,9 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "audit.recorded"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "audit.recorded"]]
+    headers: NotRequired[dict[str, str] | None]
+    """Headers of each message. Their values cannot be read later"""
     secret: NotRequired[str | None]
     """`whsec_` and 16 to 64 bytes in base64; random if absent"""
     url: str
@@ -1491,7 +1501,7 @@ class ExportsAuditQuery(TypedDict, total=False):
     """Rows from this time on"""
     to: datetime | str | None
     """Rows before this time"""
-    format: Literal["ndjson", "parquet"] | None
+    format: Literal["ndjson", "parquet", "csv"] | None
     """`ndjson` if absent"""
 
 
@@ -1500,7 +1510,7 @@ class ExportsJobsQuery(TypedDict, total=False):
     """Rows from this time on"""
     to: datetime | str | None
     """Rows before this time"""
-    format: Literal["ndjson", "parquet"] | None
+    format: Literal["ndjson", "parquet", "csv"] | None
     """`ndjson` if absent"""
 
 
@@ -1509,7 +1519,7 @@ class ExportsModelsQuery(TypedDict, total=False):
     """Rows from this time on"""
     to: datetime | str | None
     """Rows before this time"""
-    format: Literal["ndjson", "parquet"] | None
+    format: Literal["ndjson", "parquet", "csv"] | None
     """`ndjson` if absent"""
 
 
@@ -1520,7 +1530,7 @@ class ExportsQuestionsQuery(TypedDict, total=False):
     """Rows from this time on"""
     to: datetime | str | None
     """Rows before this time"""
-    format: Literal["ndjson", "parquet"] | None
+    format: Literal["ndjson", "parquet", "csv"] | None
     """`ndjson` if absent"""
 
 
@@ -1529,7 +1539,7 @@ class ExportsUsageQuery(TypedDict, total=False):
     """Rows from this time on"""
     to: datetime | str | None
     """Rows before this time"""
-    format: Literal["ndjson", "parquet"] | None
+    format: Literal["ndjson", "parquet", "csv"] | None
     """`ndjson` if absent"""
 
 
@@ -1542,6 +1552,8 @@ class ExtractContent(TypedDict, total=False):
     html: str | None
     max_nodes: int | None
     """Most headings, paragraphs and other blocks"""
+    render: bool | Literal["auto"] | None
+    """Runs the scripts of a page; `auto` only if it has no text without them"""
     url: str | None
 
 
@@ -1623,7 +1635,7 @@ class FeedEvent:
 
 
 class FeedListQuery(TypedDict, total=False):
-    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed"]] | None
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed"]] | None
     """Only events of these types"""
     after: int | None
     """Events after this `seq`; 0, the default, begins at the oldest kept"""
@@ -1631,6 +1643,8 @@ class FeedListQuery(TypedDict, total=False):
     """Instead of `after`: the stored position of this reader"""
     since: datetime | str | None
     """Events from this time on"""
+    token: str | None
+    """Instead of a header: a token of `POST /v1/events/tokens`"""
     limit: int | None
     """Most items on the page; 50 if absent"""
     order: Literal["asc", "desc"] | None
@@ -2800,6 +2814,8 @@ class NewStep(TypedDict):
 
 
 class NewStepOptions(TypedDict, total=False):
+    allow_partial: bool | None
+    """crawl: the run completes although a limit has cut it short"""
     collection: str | None
     """store"""
     depth: Literal["fast", "thorough"] | None
@@ -2808,12 +2824,16 @@ class NewStepOptions(TypedDict, total=False):
     """The types that anonymizing replaces; by default all that it can find"""
     exclude: Sequence[str] | None
     """crawl: beginnings of paths; `*` is any text, and a last `$` is the end"""
+    frames: bool | None
+    """crawl: also follow frames"""
     include: Sequence[str] | None
     """crawl: beginnings of paths; `*` is any text, and a last `$` is the end"""
+    max_deleted_percent: int | None
+    """store: the step fails if it would prune more; 25 if absent"""
     max_depth: int | None
     """crawl: 2 if absent"""
     max_failed_percent: int | None
-    """The step fails if more documents do; 0 if absent, and 100 for a crawl"""
+    """The step fails if more documents do; if absent 0, and for a crawl 50 by outages"""
     max_pages: int | None
     """crawl: 20 if absent"""
     max_quarantined_percent: int | None
@@ -2822,6 +2842,10 @@ class NewStepOptions(TypedDict, total=False):
     """The form of a replacement; `label` if absent"""
     model: str | None
     """embed, rebuild_index: an encoder"""
+    prune: bool | None
+    """store: delete the documents of pages that are gone"""
+    render: bool | Literal["auto"] | None
+    """Runs the scripts of a page; `auto` only if it has no text without them"""
     restricted: bool | None
     """store: restrict the documents"""
     retries: int | None
@@ -3019,6 +3043,8 @@ class PageSource:
     """The URL after redirects."""
     not_modified: bool
     """Whether the server answered 304, so that the copy of an earlier request was read."""
+    rendered: bool | None = None
+    """Whether the scripts of the page were run."""
     sha256: str
     """SHA-256 of the bytes of the page or file."""
     url: str | None = None
@@ -3098,15 +3124,20 @@ class PipelineRun:
     date: str
     """The day that replaces `{date}` in its URLs."""
     ended_at: str | None = None
+    error: str | None = None
+    """Why it has failed."""
     estimated_end_at: str | None = None
     """Only when one running run is read, and a rate is known for each of its open steps."""
     id: str
     pipeline: str
+    queued: bool | None = None
+    """It is running, and waits for other runs with the same URLs."""
     schedule_id: str | None = None
     """The schedule that has started it."""
     status: RunStatus
     """`running`, `completed`, `failed` or `cancelled`."""
     steps: list[RunStep]
+    summary: RunSummary | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3466,7 +3497,11 @@ class PutMeterExport(TypedDict):
 
 
 class PutPipeline(TypedDict):
+    overlap: NotRequired[bool | None]
+    """Runs with the same URLs may run at the same time"""
     steps: Sequence[NewStep]
+    time_limit_s: NotRequired[int | None]
+    """Of a run; a day and the pauses of its retries if absent"""
 
 
 class PutPlan(TypedDict, total=False):
@@ -3569,6 +3604,11 @@ class PutTenantConfig(TypedDict):
 class PutUser(TypedDict):
     role: str
     """`viewer`, `editor`, `admin` or a role of the tenant"""
+
+
+class PutWebhookHeaders(TypedDict):
+    headers: dict[str, str]
+    """Headers of each message. Their values cannot be read later"""
 
 
 class QuarantineListQuery(TypedDict, total=False):
@@ -3843,10 +3883,21 @@ class RejectedDocument:
     file: str | None = None
     """The name of its uploaded file."""
     id: str
+    passages: list[str] | None = None
+    """The sentences for which it is quarantined."""
     reason: str
+    sha256: str | None = None
+    """Of the quarantined text. A release holds for this text only."""
     status: str
-    """`quarantined` or `failed`."""
+    """`quarantined`, `failed` or `not_reached`."""
     step: str
+
+
+class ReleaseDocuments(TypedDict):
+    ids: Sequence[str]
+    """Documents that the run has quarantined"""
+    released: NotRequired[bool | None]
+    """`false` takes a release back"""
 
 
 class ReleasePassage(TypedDict):
@@ -3857,6 +3908,13 @@ class ReleasePassage(TypedDict):
     """In characters, as in a hit"""
     version: int
     """The version that you have read; it must be the current one"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReleasedDocuments:
+    """The response to a release."""
+
+    released: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -4009,7 +4067,9 @@ class Resumed:
 
 class RetryRun(TypedDict, total=False):
     force: bool | None
-    """A step that has rejected too many documents completes without them"""
+    """A step that has rejected too many documents completes without them; a store prunes beyond its
+    guard
+    """
 
 
 class ReviewDocument(TypedDict, total=False):
@@ -4117,6 +4177,23 @@ class RunStep:
     type: StepType
 
 
+@dataclass(frozen=True, kw_only=True)
+class RunSummary:
+    """The effect of a run on its documents."""
+
+    changed: int
+    cost_micros: int
+    """The price of its jobs that have ended, in millionths of the currency."""
+    created: int
+    deleted: int
+    failed: int
+    not_reached: int
+    quarantined: int
+    superseded: int
+    """Not stored, because a later run has read the same URLs."""
+    unchanged: int
+
+
 class RunsListQuery(TypedDict, total=False):
     consistency: Literal["linearizable", "stale"] | None
     """`stale`: what this node has; `Skep-Staleness-Ms` says how old it may be"""
@@ -4181,7 +4258,7 @@ class ScheduleRun:
     due_at: str
     """The first of its ticks."""
     error: str | None = None
-    """Why the job was refused."""
+    """Why the job was refused, or why a tick was missed that was not late."""
     job_id: str | None = None
     run_id: str | None = None
     """The run, if the schedule has a pipeline."""
@@ -4518,29 +4595,40 @@ class StepCounts:
     done: int
     """Documents with a result, also quarantined ones."""
     failed: int
+    not_reached: int | None = None
+    """Pages that a limit has kept a crawl from. They are not in `total`."""
     partly_read: int
     """Documents with a result of whose source parts were not read. Their lineage names the parts.
     """
     quarantined: int
     """Known when a scan has ended."""
     total: int
+    unchanged: int | None = None
+    """Of a reading step: pages that are stored as they are, which skip all later steps and are not
+    in `done`.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
 class StepOptions:
     """The options of a step. Each type takes some of them."""
 
+    allow_partial: bool | None = None
     collection: str | None = None
     depth: str | None = None
     entities: list[str] | None = None
     exclude: list[str] | None = None
+    frames: bool | None = None
     include: list[str] | None = None
+    max_deleted_percent: int | None = None
     max_depth: int | None = None
     max_failed_percent: int | None = None
     max_pages: int | None = None
     max_quarantined_percent: int | None = None
     mode: str | None = None
     model: str | None = None
+    prune: bool | None = None
+    render: Render | None = None
     restricted: bool | None = None
     retries: int | None = None
     retry_delay_s: int | None = None
@@ -4592,6 +4680,8 @@ class SubmitCrawl(TypedDict):
     """Beginnings of paths; `*` is any text, and a last `$` is the end"""
     format: NotRequired[Literal["markdown", "text", "nodes"] | None]
     """`markdown` if absent"""
+    frames: NotRequired[bool | None]
+    """Follow the frames of a page like its links"""
     include: NotRequired[Sequence[str] | None]
     """Beginnings of paths; `*` is any text, and a last `$` is the end"""
     max_depth: NotRequired[int | None]
@@ -4935,6 +5025,19 @@ class UpdateIncident(TypedDict):
     status: Literal["open", "acknowledged", "expected", "closed"]
 
 
+class UpdateSchedule(TypedDict, total=False):
+    catch_up: Literal["none", "last", "all"] | None
+    """The overdue ticks that still run"""
+    cron: str | None
+    """Five fields, or six with seconds first"""
+    every_s: int | None
+    """Instead of `cron`"""
+    job: ScheduledJob | None
+    pipeline: ScheduledPipeline | None
+    """Instead of `job`: the name of a pipeline, and the input of each run"""
+    time_zone: str | None
+
+
 class UpdateTenant(TypedDict, total=False):
     domain: str | None
     """A host name that no other tenant has; it leads to the single sign-on"""
@@ -5228,7 +5331,10 @@ class Pipeline(Versioned):
     """Steps that documents pass one after the other."""
 
     name: str
+    overlap: bool | None = None
+    """Whether runs with the same URLs may run at the same time."""
     steps: list[PipelineStep]
+    time_limit_s: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -5250,7 +5356,7 @@ class Schedule(Recurrence):
     backfill_pending: int | None = None
     """Past ticks that a backfill has yet to start."""
     callback_secret: str | None = None
-    """Verifies the callbacks of its jobs. Only the response to the creation has it."""
+    """Verifies the callbacks of its jobs. Only the response to a request with the job has it."""
     catch_up: str
     """`none`, `last` or `all`."""
     cron: str | None = None
@@ -5372,6 +5478,8 @@ class Webhook(Versioned):
     """A URL that gets chosen events."""
 
     events: list[str]
+    header_names: list[str] | None = None
+    """The names of its secret headers."""
     id: int
     owner: str | None = None
     """The user who has made it, or to whom it was handed over."""

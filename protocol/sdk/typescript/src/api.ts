@@ -45,6 +45,7 @@ import type {
   CreateAccessToken,
   CreateAnalysis,
   CreateDocument,
+  CreateFeedToken,
   CreateJoinToken,
   CreateKey,
   CreateMbom,
@@ -190,6 +191,7 @@ import type {
   PutSourceSettings,
   PutTenantConfig,
   PutUser,
+  PutWebhookHeaders,
   QuarantineListQuery,
   QuarantinedDocument,
   Question,
@@ -207,7 +209,9 @@ import type {
   Region,
   RegionsPreviewPromotionQuery,
   RejectedDocument,
+  ReleaseDocuments,
   ReleasePassage,
+  ReleasedDocuments,
   ReleasedPassage,
   RequestPasswordReset,
   ResetAccepted,
@@ -266,6 +270,7 @@ import type {
   Trust,
   UpdateDocument,
   UpdateIncident,
+  UpdateSchedule,
   UpdateTenant,
   Upload,
   UploadedFile,
@@ -1083,6 +1088,11 @@ export class FeedApi extends Resource {
   listStream(query: FeedListQuery = {}, options?: CallOptions): AsyncGenerator<FeedEvent> {
     return this.client.events({ method: 'GET', path: '/v1/events', query, options });
   }
+
+  /** Issue a token that only reads the feed, for the URL of an `EventSource`. */
+  createToken(body: CreateFeedToken = {}, options?: CallOptions): Promise<AccessToken> {
+    return this.client.json({ method: 'POST', path: '/v1/events/tokens', body, options });
+  }
 }
 
 export class FeedbackApi extends Resource {
@@ -1720,6 +1730,11 @@ export class RunsApi extends Resource {
     });
   }
 
+  /** Release quarantined documents; the next run of the pipeline stores these exact texts. */
+  release(id: string, body: ReleaseDocuments, options?: CallOptions): Promise<ReleasedDocuments> {
+    return this.client.json({ method: 'POST', path: path`/v1/runs/${id}/release`, body, options });
+  }
+
   /** Repeat what has failed in a run; from now on it counts for the key of this request. */
   retry(id: string, body: RetryRun = {}, options?: CallOptions): Promise<PipelineRun> {
     return this.client.json({ method: 'POST', path: path`/v1/runs/${id}/retry`, body, options });
@@ -1782,6 +1797,14 @@ export class SchedulesApi extends Resource {
   /** One schedule. */
   get(id: string, query: ReadQuery = {}, options?: CallOptions): Promise<Schedule> {
     return this.client.json({ method: 'GET', path: path`/v1/schedules/${id}`, query, options });
+  }
+
+  /**
+   * Change the timetable or the work of a schedule; from now on it counts for the key of this
+   * request.
+   */
+  update(id: string, body: UpdateSchedule = {}, options?: CallOptions): Promise<Schedule> {
+    return this.client.json({ method: 'PATCH', path: path`/v1/schedules/${id}`, body, options });
   }
 
   /** Start the job or the pipeline of a schedule for each of its ticks in a past time. */
@@ -2413,6 +2436,20 @@ export class WebhooksApi extends Resource {
     return this.client.json({
       method: 'POST',
       path: path`/v1/webhooks/${id}/deliveries/${deliveryId}/retry`,
+      options,
+    });
+  }
+
+  /** Replace all secret headers of a webhook, also for its pending deliveries. */
+  putHeaders(
+    id: string | number,
+    body: PutWebhookHeaders,
+    options?: CallOptions,
+  ): Promise<Webhook> {
+    return this.client.json({
+      method: 'PUT',
+      path: path`/v1/webhooks/${id}/headers`,
+      body,
       options,
     });
   }

@@ -215,8 +215,8 @@ export interface AuditDetail {
    */
   before: string[];
   /**
-   * `user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME` or
-   * `sign_in:rules`.
+   * `user:NAME`, `role:NAME`, `group:NAME`, `key:NUMBER`, `document:ID`, `collection:NAME`,
+   * `plan:NAME` or `sign_in:rules`.
    */
   target: string;
 }
@@ -303,6 +303,8 @@ export interface AuditRetention {
 }
 
 export interface BackfillSchedule {
+  /** Also the ticks that have run */
+  again?: boolean;
   /** The earliest tick */
   from: Date | string;
   /** Only ticks before this time, and before now */
@@ -746,6 +748,11 @@ export interface CreateDocument {
   title?: string;
 }
 
+export interface CreateFeedToken {
+  /** Seconds until it expires; a day if absent */
+  ttl_s?: number;
+}
+
 export interface CreateJoinToken {
   /** Seconds for which the token is valid */
   ttl_s?: number;
@@ -860,7 +867,9 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'audit.recorded')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'audit.recorded')[];
+  /** Headers of each message. Their values cannot be read later */
+  headers?: Record<string, string>;
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
   secret?: string;
   url: string;
@@ -1422,7 +1431,7 @@ export interface ExportsAuditQuery {
   /** Rows before this time */
   to?: Date | string | null | undefined;
   /** `ndjson` if absent */
-  format?: 'ndjson' | 'parquet' | null | undefined;
+  format?: 'ndjson' | 'parquet' | 'csv' | null | undefined;
 }
 
 export interface ExportsJobsQuery {
@@ -1431,7 +1440,7 @@ export interface ExportsJobsQuery {
   /** Rows before this time */
   to?: Date | string | null | undefined;
   /** `ndjson` if absent */
-  format?: 'ndjson' | 'parquet' | null | undefined;
+  format?: 'ndjson' | 'parquet' | 'csv' | null | undefined;
 }
 
 export interface ExportsModelsQuery {
@@ -1440,7 +1449,7 @@ export interface ExportsModelsQuery {
   /** Rows before this time */
   to?: Date | string | null | undefined;
   /** `ndjson` if absent */
-  format?: 'ndjson' | 'parquet' | null | undefined;
+  format?: 'ndjson' | 'parquet' | 'csv' | null | undefined;
 }
 
 export interface ExportsQuestionsQuery {
@@ -1451,7 +1460,7 @@ export interface ExportsQuestionsQuery {
   /** Rows before this time */
   to?: Date | string | null | undefined;
   /** `ndjson` if absent */
-  format?: 'ndjson' | 'parquet' | null | undefined;
+  format?: 'ndjson' | 'parquet' | 'csv' | null | undefined;
 }
 
 export interface ExportsUsageQuery {
@@ -1460,7 +1469,7 @@ export interface ExportsUsageQuery {
   /** Rows before this time */
   to?: Date | string | null | undefined;
   /** `ndjson` if absent */
-  format?: 'ndjson' | 'parquet' | null | undefined;
+  format?: 'ndjson' | 'parquet' | 'csv' | null | undefined;
 }
 
 export interface ExtractContent {
@@ -1472,6 +1481,8 @@ export interface ExtractContent {
   html?: string;
   /** Most headings, paragraphs and other blocks */
   max_nodes?: number;
+  /** Runs the scripts of a page; `auto` only if it has no text without them */
+  render?: boolean | 'auto';
   url?: string;
 }
 
@@ -1556,13 +1567,15 @@ export interface FeedEvent {
 
 export interface FeedListQuery {
   /** Only events of these types */
-  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed')[] | null | undefined;
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed')[] | null | undefined;
   /** Events after this `seq`; 0, the default, begins at the oldest kept */
   after?: number | null | undefined;
   /** Instead of `after`: the stored position of this reader */
   consumer?: string | null | undefined;
   /** Events from this time on */
   since?: Date | string | null | undefined;
+  /** Instead of a header: a token of `POST /v1/events/tokens` */
+  token?: string | null | undefined;
   /** Most items on the page; 50 if absent */
   limit?: number | null | undefined;
   /** By age: `asc`, the default, begins with the oldest */
@@ -2651,6 +2664,8 @@ export interface NewStep {
 }
 
 export interface NewStepOptions {
+  /** crawl: the run completes although a limit has cut it short */
+  allow_partial?: boolean;
   /** store */
   collection?: string;
   /** scan */
@@ -2659,11 +2674,15 @@ export interface NewStepOptions {
   entities?: ('PERSON' | 'EMAIL_ADDRESS' | 'PHONE_NUMBER' | 'CREDIT_CARD' | 'SSN' | 'IBAN' | 'IP_ADDRESS' | 'SECRET')[];
   /** crawl: beginnings of paths; `*` is any text, and a last `$` is the end */
   exclude?: string[];
+  /** crawl: also follow frames */
+  frames?: boolean;
   /** crawl: beginnings of paths; `*` is any text, and a last `$` is the end */
   include?: string[];
+  /** store: the step fails if it would prune more; 25 if absent */
+  max_deleted_percent?: number;
   /** crawl: 2 if absent */
   max_depth?: number;
-  /** The step fails if more documents do; 0 if absent, and 100 for a crawl */
+  /** The step fails if more documents do; if absent 0, and for a crawl 50 by outages */
   max_failed_percent?: number;
   /** crawl: 20 if absent */
   max_pages?: number;
@@ -2673,6 +2692,10 @@ export interface NewStepOptions {
   mode?: 'label' | 'mask' | 'hash';
   /** embed, rebuild_index: an encoder */
   model?: string;
+  /** store: delete the documents of pages that are gone */
+  prune?: boolean;
+  /** Runs the scripts of a page; `auto` only if it has no text without them */
+  render?: boolean | 'auto';
   /** store: restrict the documents */
   restricted?: boolean;
   /** Further attempts after a failure; none if absent */
@@ -2876,6 +2899,8 @@ export interface PageSource {
   final_url?: string | null;
   /** Whether the server answered 304, so that the copy of an earlier request was read. */
   not_modified: boolean;
+  /** Whether the scripts of the page were run. */
+  rendered?: boolean;
   /** SHA-256 of the bytes of the page or file. */
   sha256: string;
   url?: string | null;
@@ -2950,7 +2975,10 @@ export type Period = 'current_month' | 'last_month' | 'ytd';
 /** Steps that documents pass one after the other. */
 export interface Pipeline extends Versioned {
   name: string;
+  /** Whether runs with the same URLs may run at the same time. */
+  overlap?: boolean;
   steps: PipelineStep[];
+  time_limit_s?: number | null;
 }
 
 /** One run of a pipeline. */
@@ -2959,15 +2987,20 @@ export interface PipelineRun {
   /** The day that replaces `{date}` in its URLs. */
   date: string;
   ended_at?: string | null;
+  /** Why it has failed. */
+  error?: string | null;
   /** Only when one running run is read, and a rate is known for each of its open steps. */
   estimated_end_at?: string | null;
   id: string;
   pipeline: string;
+  /** It is running, and waits for other runs with the same URLs. */
+  queued?: boolean;
   /** The schedule that has started it. */
   schedule_id?: string | null;
   /** `running`, `completed`, `failed` or `cancelled`. */
   status: RunStatus;
   steps: RunStep[];
+  summary?: RunSummary;
 }
 
 /** A step of a pipeline. */
@@ -3284,7 +3317,11 @@ export interface PutMeterExport {
 }
 
 export interface PutPipeline {
+  /** Runs with the same URLs may run at the same time */
+  overlap?: boolean;
   steps: NewStep[];
+  /** Of a run; a day and the pauses of its retries if absent */
+  time_limit_s?: number;
 }
 
 export interface PutPlan {
@@ -3388,6 +3425,11 @@ export interface PutTenantConfig {
 export interface PutUser {
   /** `viewer`, `editor`, `admin` or a role of the tenant */
   role: string;
+}
+
+export interface PutWebhookHeaders {
+  /** Headers of each message. Their values cannot be read later */
+  headers: Record<string, string>;
 }
 
 export interface QuarantineListQuery {
@@ -3667,10 +3709,21 @@ export interface RejectedDocument {
   /** The name of its uploaded file. */
   file?: string | null;
   id: string;
+  /** The sentences for which it is quarantined. */
+  passages?: string[];
   reason: string;
-  /** `quarantined` or `failed`. */
+  /** Of the quarantined text. A release holds for this text only. */
+  sha256?: string | null;
+  /** `quarantined`, `failed` or `not_reached`. */
   status: string;
   step: string;
+}
+
+export interface ReleaseDocuments {
+  /** Documents that the run has quarantined */
+  ids: string[];
+  /** `false` takes a release back */
+  released?: boolean;
 }
 
 export interface ReleasePassage {
@@ -3683,6 +3736,11 @@ export interface ReleasePassage {
   version: number;
 }
 
+/** The response to a release. */
+export interface ReleasedDocuments {
+  released: number;
+}
+
 /** The effect of a release. */
 export interface ReleasedPassage {
   document_id: string;
@@ -3691,6 +3749,8 @@ export interface ReleasedPassage {
   start: number;
   version: number;
 }
+
+export type Render = boolean | 'auto';
 
 /** A piece of personal data or a secret that was replaced. */
 export interface ReplacedEntity {
@@ -3813,7 +3873,10 @@ export interface Resumed {
 }
 
 export interface RetryRun {
-  /** A step that has rejected too many documents completes without them */
+  /**
+   * A step that has rejected too many documents completes without them; a store prunes beyond its
+   * guard
+   */
   force?: boolean;
 }
 
@@ -3913,6 +3976,21 @@ export interface RunStep {
   type: StepType;
 }
 
+/** The effect of a run on its documents. */
+export interface RunSummary {
+  changed: number;
+  /** The price of its jobs that have ended, in millionths of the currency. */
+  cost_micros: number;
+  created: number;
+  deleted: number;
+  failed: number;
+  not_reached: number;
+  quarantined: number;
+  /** Not stored, because a later run has read the same URLs. */
+  superseded: number;
+  unchanged: number;
+}
+
 export interface RunsListQuery {
   /** `stale`: what this node has; `Skep-Staleness-Ms` says how old it may be */
   consistency?: 'linearizable' | 'stale' | null | undefined;
@@ -3980,7 +4058,7 @@ export type ScanSource = 'auto' | 'prompt' | 'document';
 export interface Schedule extends Recurrence {
   /** Past ticks that a backfill has yet to start. */
   backfill_pending?: number;
-  /** Verifies the callbacks of its jobs. Only the response to the creation has it. */
+  /** Verifies the callbacks of its jobs. Only the response to a request with the job has it. */
   callback_secret?: string | null;
   /** `none`, `last` or `all`. */
   catch_up: string;
@@ -4003,7 +4081,7 @@ export interface ScheduleRun {
   created_at: string;
   /** The first of its ticks. */
   due_at: string;
-  /** Why the job was refused. */
+  /** Why the job was refused, or why a tick was missed that was not late. */
   error?: string | null;
   job_id?: string | null;
   /** The run, if the schedule has a pipeline. */
@@ -4340,26 +4418,38 @@ export interface StepCounts {
   /** Documents with a result, also quarantined ones. */
   done: number;
   failed: number;
+  /** Pages that a limit has kept a crawl from. They are not in `total`. */
+  not_reached?: number;
   /** Documents with a result of whose source parts were not read. Their lineage names the parts. */
   partly_read: number;
   /** Known when a scan has ended. */
   quarantined: number;
   total: number;
+  /**
+   * Of a reading step: pages that are stored as they are, which skip all later steps and are not in
+   * `done`.
+   */
+  unchanged?: number;
 }
 
 /** The options of a step. Each type takes some of them. */
 export interface StepOptions {
+  allow_partial?: boolean | null;
   collection?: string | null;
   depth?: string | null;
   entities?: string[] | null;
   exclude?: string[] | null;
+  frames?: boolean | null;
   include?: string[] | null;
+  max_deleted_percent?: number | null;
   max_depth?: number | null;
   max_failed_percent?: number | null;
   max_pages?: number | null;
   max_quarantined_percent?: number | null;
   mode?: string | null;
   model?: string | null;
+  prune?: boolean | null;
+  render?: Render | null;
   restricted?: boolean | null;
   retries?: number | null;
   retry_delay_s?: number | null;
@@ -4420,6 +4510,8 @@ export interface SubmitCrawl {
   exclude?: string[];
   /** `markdown` if absent */
   format?: 'markdown' | 'text' | 'nodes';
+  /** Follow the frames of a page like its links */
+  frames?: boolean;
   /** Beginnings of paths; `*` is any text, and a last `$` is the end */
   include?: string[];
   /** 2 if absent */
@@ -4712,6 +4804,19 @@ export interface UpdateIncident {
   status: 'open' | 'acknowledged' | 'expected' | 'closed';
 }
 
+export interface UpdateSchedule {
+  /** The overdue ticks that still run */
+  catch_up?: 'none' | 'last' | 'all';
+  /** Five fields, or six with seconds first */
+  cron?: string;
+  /** Instead of `cron` */
+  every_s?: number;
+  job?: ScheduledJob;
+  /** Instead of `job`: the name of a pipeline, and the input of each run */
+  pipeline?: ScheduledPipeline;
+  time_zone?: string;
+}
+
 export interface UpdateTenant {
   /** A host name that no other tenant has; it leads to the single sign-on */
   domain?: string | null;
@@ -4942,6 +5047,8 @@ export interface WatchEvent {
 /** A URL that gets chosen events. */
 export interface Webhook extends Versioned {
   events: string[];
+  /** The names of its secret headers. */
+  header_names?: string[];
   id: number;
   /** The user who has made it, or to whom it was handed over. */
   owner?: string | null;
