@@ -88,6 +88,9 @@ fn read(html: &str, options: &Options, with_fallbacks: bool) -> Article {
     let selector = select(&mut reader, &mut page);
     let main = reader.doc.select_single(selector);
     let root = main.nodes().first().copied().unwrap_or_else(|| reader.doc.root());
+    let missed = missed_main(&whole, root);
+    let root = missed.as_ref().map_or(root, Document::root);
+    let main = dom_query::Selection::from(root);
     let omitted =
         omitted::find(whole.root(), root, root.normalized_char_count() < ARTICLE_CHARS_MIN);
     omitted.notes_before.iter().rev().for_each(|note| root.prepend_html(note.html()));
@@ -101,8 +104,30 @@ fn read(html: &str, options: &Options, with_fallbacks: bool) -> Article {
     page.confidence =
         second.map(|second| confidence::of_article(&text, &second, omitted.sentence_bytes));
     let length = text.chars().count();
+    if options.all_links && length < ARTICLE_CHARS_MIN && links::redirects_at_once(&whole) {
+        page.unread.push(Unread {
+            part: "redirect".to_owned(),
+            reason: "the page only leads to another".to_owned(),
+        });
+    }
     let is_placeholder = length < ARTICLE_CHARS_MIN && is_placeholder(&whole, &text);
     Article { page, blocks, length, is_placeholder }
+}
+
+/// The element `main`, if Readability has dropped it for its links and has taken a short text beside it.
+fn missed_main(whole: &Document, chosen: NodeRef<'_>) -> Option<Document> {
+    let length = chosen.normalized_char_count();
+    if length >= ARTICLE_CHARS_MIN {
+        return None;
+    }
+    let main = whole.select("main:not([hidden])");
+    let [main] = main.nodes() else { return None };
+    let inside = main.text();
+    let is_beside = chosen.text().split_whitespace().any(|word| !inside.contains(word));
+    let document = Document::from(main.html());
+    document.select("[hidden], [style*='display:none'], [style*='display: none']").remove();
+    prepare::remove_furniture(&document);
+    (is_beside && document.root().normalized_char_count() >= ARTICLE_CHARS_MIN).then_some(document)
 }
 
 /// Makes the text of a page say the same as its look and its behaviour in a browser.

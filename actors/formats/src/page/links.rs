@@ -85,6 +85,14 @@ pub(super) fn of(anchors: &[NodeRef<'_>], base: Option<&Url>) -> Vec<(String, St
     pages.into_iter().chain(media).take(LINKS_MAX).collect()
 }
 
+pub(super) fn redirects_at_once(document: &Document) -> bool {
+    let is_immediate = |meta: &NodeRef<'_>| {
+        meta.attr("content").is_some_and(|it| it.trim_start().starts_with('0'))
+            && refresh_target(*meta).is_some()
+    };
+    document.select("meta[http-equiv=refresh i]").nodes().iter().any(is_immediate)
+}
+
 /// The web page that a link, a frame or a refresh leads to.
 pub(super) fn target(node: NodeRef<'_>, base: Option<&Url>) -> Option<String> {
     let href = node.attr("href").map(String::from);

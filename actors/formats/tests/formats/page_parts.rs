@@ -241,3 +241,24 @@ fn a_reference_page_keeps_its_short_sections() {
     );
     assert!(text(&html).ends_with("P | Feed | Sets the sugar for each hive."), "{}", text(&html));
 }
+
+#[test]
+fn a_main_of_links_is_preferred_to_a_help_text_beside_it() {
+    let help = "<p>Press left or right to move between the chapters</p>".repeat(3);
+    let links = "<li><a href=a>Keeping bees through the winter</a>".repeat(12);
+    let found =
+        text(&format!("<div><div>{help}</div></div><div><main><ul>{links}</ul></main></div>"));
+    assert!(found.contains("Keeping bees"), "{found}");
+}
+
+#[test]
+fn a_crawl_learns_that_a_page_only_redirects() {
+    let of_delay = |delay| {
+        of_html(
+            &format!("<meta http-equiv=refresh content='{delay}; url=b'><p>Moved."),
+            &Options { all_links: true, ..options() },
+        )
+    };
+    assert_eq!(parts(&of_delay(0)), ["redirect"]);
+    assert!(parts(&of_delay(600)).is_empty());
+}
