@@ -157,7 +157,8 @@ impl Pricing {
     #[must_use]
     pub fn rate(&self, unit: Unit, unit_micros: u64, cached_micros: u64) -> Rate<'_> {
         let price = self.prices.get(&unit.meter);
-        let has_share = price.is_none() || unit.meter == Meter::Documents;
+        // A surcharge, as for a rendered page, applies to every price.
+        let has_share = price.is_none() || unit.meter == Meter::Documents || unit.percent > 100;
         let share = if has_share { unit.percent } else { 100 };
         let surcharge = match unit.urgency {
             Urgency::Normal => None,

@@ -117,7 +117,7 @@ pub struct Update {
     #[arg(long, env = "SKEP_CATCH_UP", value_name = "RULE", value_parser = ["none", "last", "all"])]
     catch_up: Option<String>,
     /// Only if the schedule still has this version
-    #[arg(long, env = "SKEP_IF_VERSION", value_name = "VERSION")]
+    #[arg(long, env = "SKEP_IF_VERSION", value_name = "N")]
     if_version: Option<u64>,
 }
 

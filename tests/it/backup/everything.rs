@@ -273,6 +273,8 @@ async fn fill_people(cluster: &Cluster) -> Result<()> {
     crate::stage::call(cluster, 0, &token, "POST", "/v1/keys", Some(&json!({"name": "own"})))
         .await?
         .ok(201)?;
+    let spare = send(cluster, "POST /v1/keys", json!({"name": "spare"})).await?;
+    send(cluster, &format!("POST /v1/keys/{}/rotate", spare["key_id"]), json!({})).await?;
     send(cluster, "POST /v1/second-factor", json!({"email": EMAIL, "password": PASSWORD})).await?;
     send(cluster, "PUT /v1/sign-in-rules", json!({"session_max_s": 86_400})).await?;
     send(cluster, "PUT /v1/groups/legal", json!({})).await?;

@@ -81,8 +81,36 @@ async fn check_pages(cluster: &Cluster, site: &str) -> Result<()> {
         let page = extract(name, json!("auto")).await?.ok(200)?;
         same(name, json!([page["content"], page["source"]["rendered"]]), json!([PROSE, true]))?;
     }
+    check_run(cluster, site).await?;
     let plain = extract("plain", json!("auto")).await?.ok(200)?;
     same("plain", &plain["source"]["rendered"], &json!(false))
+}
+
+/// A run stores a rendered page at its higher price, and no page whose data is down.
+async fn check_run(cluster: &Cluster, site: &str) -> Result<()> {
+    let client = cluster.clients()?;
+    let mut summaries = Vec::new();
+    for (render, name) in [(false, "plain"), (true, "fetching"), (true, "failing")] {
+        let steps = json!({"steps": [{"name": "read", "type": "extract", "options": {"render": render}}, {"name": "keep", "type": "store"}]});
+        client.json::<Value>(client::Call::put("/v1/pipelines/p").json(&steps)?).await?;
+        let run = post(
+            cluster,
+            "/v1/pipelines/p/runs",
+            json!({"urls": [format!("http://{site}/{name}")]}),
+        )
+        .await?
+        .ok(202)?;
+        summaries.push(
+            crate::pipelines::ended(&client, &crate::stage::text(&run, "id")?).await?.summary,
+        );
+    }
+    let price = summaries[0].cost_micros;
+    ensure!(price > 0, "the plan has no price");
+    same(
+        "runs",
+        Vec::from_iter(summaries.iter().map(|it| (it.created, it.failed, it.cost_micros))),
+        vec![(1, 0, price), (1, 0, 5 * price), (0, 1, 0)],
+    )
 }
 
 /// Returns the address of the site.
@@ -94,6 +122,11 @@ async fn start_site(packages: &Path, prying: &str) -> Result<String> {
     }
     let redirect = |uri: Uri| async move { Redirect::temporary(uri.query().unwrap_or_default()) };
     let router = axum::Router::new()
+        .route("/down", get(async || axum::http::StatusCode::SERVICE_UNAVAILABLE))
+        .route(
+            "/failing",
+            get(async || Html("<p>Could not load.</p><script>fetch('/down')</script>")),
+        )
         .route("/robots.txt", get("User-agent: *\nDisallow: /secret"))
         .route("/secret", get("disallowed"))
         .route("/text", get(PROSE))

@@ -23,7 +23,7 @@ async fn changes_of_an_account_reach_only_readers_with_their_scope() {
         }
         send("DELETE", "/v1/users/guest", None).await?;
         for (path, body) in
-            [("features/beta", json!({"enabled": true})), ("plan", json!({"plan": "pro"}))]
+            [("features/beta", json!({"enabled": true})), ("plan", json!({"plan": "professional"}))]
         {
             let target = format!("/v1/tenants/{}/{path}", home.id);
             operator(cluster, 0, "PUT", &target, Some(&body)).await?.ok(200)?;
@@ -34,7 +34,7 @@ async fn changes_of_an_account_reach_only_readers_with_their_scope() {
             ["user.changed", {"name": "guest"}],
             ["user.deleted", {"name": "guest"}],
             ["flag.changed", {"name": "beta"}],
-            ["plan.changed", {"name": "pro"}],
+            ["plan.changed", {"name": "professional"}],
         ]);
         same("without the scopes", seen(&narrow).await?, json!([all[4]]))?;
         same("all", seen(&home.key).await?, all)

@@ -1,6 +1,6 @@
 //! Has the renderer run a page's scripts. Invariant: each request of the browser passes the rules of a plain fetch.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use api::extract::{Extraction, PageSource, Render};
 use api::files::Unread;
@@ -44,7 +44,14 @@ impl Extractor {
                 return Ok(plain);
             }
         }
-        let rendered = self.run_scripts(grant, page).await?;
+        let relay = Relay {
+            fetcher: &self.fetcher,
+            grant,
+            page,
+            bytes: AtomicUsize::new(0),
+            has_outage: AtomicBool::new(false),
+        };
+        let rendered = Box::pin(self.run_scripts(&relay)).await?;
         let final_url = Some(parse_url(&rendered.url)?.into());
         // The data of a page can change while its HTML does not.
         let source = PageSource { final_url, rendered: true, not_modified: false, ..source };
@@ -52,14 +59,19 @@ impl Extractor {
         let mut extraction =
             parse(grant, rendered.html.into(), media_type, source, options).await?;
         note_gaps(&mut extraction.unread, rendered.failed_requests);
+        if relay.has_outage.into_inner() {
+            extraction.unread.push(Unread {
+                part: "data".to_owned(),
+                reason: "the site has failed on a request of the page".to_owned(),
+            });
+        }
         Ok(extraction)
     }
 
-    #[boxed]
-    async fn run_scripts(&self, grant: Grant, page: &Fetched) -> Result<Page, ExtractError> {
+    async fn run_scripts(&self, relay: &Relay<'_>) -> Result<Page, ExtractError> {
+        let Relay { grant, page, .. } = *relay;
         let renderer = self.renderer.as_ref().ok_or(RenderError::Disabled)?;
         let _browser = self.browsers.take(grant.tenant(), 1, WAIT_MAX).await?;
-        let relay = &Relay { fetcher: &self.fetcher, grant, page, bytes: AtomicUsize::new(0) };
         let rendered = renderer
             .render(page.url.as_str(), move |request| Box::pin(relay.answer(request)))
             .await;
@@ -92,6 +104,8 @@ struct Relay<'a> {
     grant: Grant,
     page: &'a Fetched,
     bytes: AtomicUsize,
+    /// Whether the page's own host has failed on a request. The page may then show an error instead of its text.
+    has_outage: AtomicBool,
 }
 
 impl Relay<'_> {
@@ -112,7 +126,16 @@ impl Relay<'_> {
             }
         }
         // The browser follows a redirect, so its target comes here as a request of its own.
-        let response = match self.fetcher.send_once(self.grant, &sent).await {
+        let response = self.fetcher.send_once(self.grant, &sent).await;
+        let has_failed = match &response {
+            Ok(response) => matches!(response.status, 429 | 500..),
+            Err(error) => matches!(error.reason(), "connection" | "timeout" | "busy"),
+        };
+        if has_failed && parse_url(&request.url).is_ok_and(|url| url.host() == self.page.url.host())
+        {
+            self.has_outage.store(true, Ordering::Relaxed);
+        }
+        let response = match response {
             Ok(response) => response,
             Err(ExtractError::Outbound(outbound::OutboundError::TooLarge(bytes))) => {
                 self.bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -21,6 +21,7 @@ use web::query::Consistency;
 use web::timers::tenant_rests;
 use web::{closed, reads};
 
+use crate::flow::NOT_REACHED;
 use crate::graph::Graph;
 
 mod ending;
@@ -242,7 +243,6 @@ impl Driver {
 
 const QUARANTINED: &str = "quarantined";
 const FAILED: &str = "failed";
-pub(crate) const NOT_REACHED: &str = "not_reached";
 
 fn rejection(step: &Step, document: Document, status: &str, reason: &str) -> RejectedDocument {
     RejectedDocument {

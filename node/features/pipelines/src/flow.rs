@@ -20,8 +20,9 @@ use web::app::App;
 use web::error::{Code, Problem, internal};
 use web::reads;
 
-use crate::driver::NOT_REACHED;
 use crate::graph::{Graph, Source};
+
+pub(crate) const NOT_REACHED: &str = "not_reached";
 
 /// A reader of the documents that reach one step.
 #[derive(Debug)]

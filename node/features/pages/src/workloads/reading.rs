@@ -12,6 +12,13 @@ use protocol::records::{Collection, RecordId};
 /// The `error` in the result of an unchanged page.
 pub const UNCHANGED: &str = "unchanged: the page is stored as it is";
 
+/// The unread parts without which a page is not stored, each with the `error` of its result.
+const FATAL_GAPS: [(&str, &str); 3] = [
+    ("redirect", "duplicate: the page only leads to another"),
+    ("data", "incomplete: the site has failed on a request of the page"),
+    ("scripts", "empty: the page needs scripts to show its text"),
+];
+
 /// A page as a run passes it on.
 #[derive(Debug)]
 pub struct PageText {
@@ -56,8 +63,10 @@ pub(super) async fn why_skipped(
     let Some(reading) = of(task, document).filter(|_| page.source.fetched_at.is_some()) else {
         return Ok(None);
     };
-    if page.unread.iter().any(|unread| unread.part == "scripts") {
-        return Ok(Some("empty: the page needs scripts to show its text"));
+    for (part, reason) in FATAL_GAPS {
+        if page.unread.iter().any(|unread| unread.part == part) {
+            return Ok(Some(reason));
+        }
     }
     if !has_text(page.content.as_deref().unwrap_or(""), page.title.as_deref().unwrap_or("")) {
         return Ok(Some("empty: the page has no text"));

@@ -49,6 +49,12 @@ impl Releases {
             .spans
             .iter()
             .filter(|span| (is_fetched || !self.anonymizes) && !span.reason.starts_with("pii"));
+        let mut shown_end = 0;
+        let spans = spans.filter(|span| {
+            let is_new = span.end > shown_end;
+            shown_end = shown_end.max(span.end);
+            is_new
+        });
         let passages =
             spans.take(PASSAGES_MAX).map(|span| shortened(&span.text.replace('\n', " "))).collect();
         Some(RejectedDocument {
