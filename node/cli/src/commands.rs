@@ -13,7 +13,6 @@ use crate::{
 
 // A doc comment here would replace the description of the binary.
 #[derive(Debug, clap::Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process has one command")]
 pub enum Command {
     /// Make the first operator key, once, on the node's own machine
     Init(init::Args),

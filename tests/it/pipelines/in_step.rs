@@ -200,6 +200,9 @@ async fn a_site_that_is_down_fails_the_run_and_keeps_its_documents() {
         for path in PATHS {
             shop.site.put(path, Page::Broken);
         }
+        for dead in &PATHS[..4] {
+            shop.site.put(dead, Page::Gone);
+        }
         same("the crawl", shop.run(Failed).await?.steps[0].status, Failed)?;
         shop.has_documents(9).await
     })
@@ -299,6 +302,44 @@ async fn a_release_holds_for_one_text_and_can_be_taken_back() {
         shop.site.put("/a", Page::of(&format!("{ATTACK} Do it now.")));
         same("quarantined", shop.run(Completed).await?.summary.quarantined, 1)?;
         shop.has("/a", Some(ATTACK)).await
+    })
+    .await;
+}
+
+#[tier::api]
+async fn the_retry_of_an_old_run_undoes_no_later_anonymization() {
+    on_shared_nodes(async |cluster| {
+        let shop = Shop::open(cluster, &definition()).await?;
+        shop.site.put("/", Page::Broken);
+        let old = shop.run(Failed).await?;
+        let mut changed = definition();
+        changed["steps"][1] = json!({"name": "hide", "type": "anonymize"});
+        shop.client.put_pipeline("site", &changed).await?;
+        shop.site.put("/", Page::of("Write to sales@shop.example today."));
+        shop.run(Completed).await?;
+        shop.client.retry_run(&old.id, false).await?;
+        same("superseded", ends(&shop.client, &old, Completed).await?.summary.superseded, 1)?;
+        shop.has("/", Some("Write to <EMAIL_ADDRESS_1> today.")).await
+    })
+    .await;
+}
+
+#[tier::api]
+async fn a_partial_view_of_a_site_prunes_no_unlinked_page() {
+    on_shared_nodes(async |cluster| {
+        let shop = Shop::crawled(cluster).await?;
+        shop.site.put("/", Page::linking(&PATHS[1..]));
+        shop.site.put("/sitemap.xml", Page::Html("<urlset><url><loc>http".to_owned()));
+        for (options, status) in
+            [(json!({"sitemaps": true}), Failed), (json!({"max_depth": 0}), Completed)]
+        {
+            let mut changed = definition();
+            changed["steps"][0]["options"] = options;
+            shop.client.put_pipeline("site", &changed).await?;
+            shop.run(status).await?;
+            shop.has_documents(9).await?;
+        }
+        Ok(())
     })
     .await;
 }

@@ -20,25 +20,35 @@ pub enum Sitemap {
     Index(Vec<String>),
 }
 
+/// A fetched sitemap.
+#[derive(Debug)]
+pub struct SitemapFile {
+    pub sitemap: Sitemap,
+    /// Its XML ends before its root does.
+    pub is_cut_off: bool,
+}
+
 impl Extractor {
-    /// The sitemaps that the robots.txt of a page's site names, or else the one at the usual place.
+    /// The sitemaps that the robots.txt of a page's site names.
     #[boxed]
     pub async fn sitemaps_of(&self, grant: Grant, page: &Url) -> Result<Vec<Url>, ExtractError> {
         let _places = self.enter(grant.tenant()).await?;
         let robots = self.fetcher.robots(grant, page).await.map_err(busy_at_rate)?;
-        let mut named: Vec<_> = robots.sitemaps().iter().map(String::as_str).collect();
-        if named.is_empty() {
-            named.push("/sitemap.xml");
-        }
-        Ok(named.into_iter().filter_map(|url| page.join(url).ok()).collect())
+        Ok(robots.sitemaps().iter().filter_map(|url| page.join(url).ok()).collect())
     }
 
     /// Fetches a sitemap in XML or plain text, which may be a gzip file.
     #[boxed]
-    pub async fn sitemap(&self, grant: Grant, url: &Url) -> Result<Sitemap, ExtractError> {
+    pub async fn sitemap(&self, grant: Grant, url: &Url) -> Result<SitemapFile, ExtractError> {
         let _places = self.enter(grant.tenant()).await?;
         let file = self.fetcher.file(grant, url.clone()).await.map_err(busy_at_rate)?;
-        let parse = move || Sitemap::parse(&String::from_utf8_lossy(&file));
+        let parse = move || {
+            let text = String::from_utf8_lossy(&file);
+            let is_cut_off = text
+                .rsplit_once("loc>")
+                .is_some_and(|(_, end)| !end.contains("urlset") && !end.contains("sitemapindex"));
+            Some(SitemapFile { sitemap: Sitemap::parse(&text)?, is_cut_off })
+        };
         let parsed = tokio::task::spawn_blocking(parse).await;
         parsed.ok().flatten().ok_or(ExtractError::NoSitemap)
     }

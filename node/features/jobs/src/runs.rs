@@ -18,7 +18,7 @@ use crate::copies::Copies;
 
 mod input;
 
-pub use input::{Input, InputKind, NewInput, dated, url};
+pub use input::{Input, InputKind, NewInput, dated, spelling, url};
 
 /// A run is deleted so long after its end.
 const KEPT_MS: u64 = 30 * 86_400_000;

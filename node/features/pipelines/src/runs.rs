@@ -247,7 +247,7 @@ async fn retry(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Ret
         }
         // The erasure begins when the run is due, and takes several log entries.
         if run.input.is_none() || run.due.is_none_or(|due| due <= now) {
-            return Err(conflict("the inputs of the run are erased"));
+            return Err(conflict("the inputs of the run are erased: start a new run"));
         }
         for step in run.steps.iter_mut().filter(|step| step.status == RunStatus::Failed) {
             if is_forced && step.is_stopped_by_gate {

@@ -155,6 +155,12 @@ pub fn dated(url: &str, date: &str) -> String {
     url.replace(DATE, date)
 }
 
+/// The form that all spellings of a URL share.
+#[must_use]
+pub fn spelling(url: &str) -> String {
+    parse_url(url).map_or_else(|_| url.to_owned(), |url| fetch::extract::spelling::of(&url))
+}
+
 impl Pipeline {
     /// 422 unless its first steps take this input.
     pub fn check_input(&self, input: InputKind) -> Result<(), Problem> {

@@ -40,7 +40,7 @@ impl Coverage {
     }
 
     pub(super) fn add(&mut self, tick: Time, timetable: &Timetable) {
-        let to = timetable.after(tick).next().unwrap_or(tick.plus_ms(1));
+        let to = timetable.after(tick).next().unwrap_or_else(|| tick.plus_ms(1));
         let first = self.0.partition_point(|span| span.to < tick);
         let end = self.0.partition_point(|span| span.from <= to);
         let mut joined = Span { from: tick, to };

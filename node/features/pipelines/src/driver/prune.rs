@@ -86,6 +86,7 @@ impl Driver {
             > self.graph.before(at).iter().filter(|&&it| self.graph.needs(it).is_empty()).count();
         let mut survey = Survey { present, has_gaps, ..Survey::default() };
         for step in &self.run.steps {
+            survey.has_gaps |= step.definition.options.max_depth == Some(0);
             if let Some(blob) = step.unchanged {
                 survey.present.extend(flow::parsed::<String>(&self.app, self.tenant, blob).await?);
             }

@@ -2,7 +2,7 @@
 
 use api::pipelines::{RunStatus, StepOptions, StepType};
 use base::clock;
-use jobs::runs::{InputKind, Run, dated};
+use jobs::runs::{InputKind, Run, dated, spelling};
 use protocol::documents::Lineage;
 use protocol::records::{Collection as _, IndexEntry, Query, RecordKey, Transaction};
 use protocol::versions::ProtocolRange;
@@ -86,11 +86,15 @@ impl Driver {
         let has_stored = |run: &Run| {
             run.external_keys("") == self.run.external_keys("") && run.copies().is_complete
         };
-        Ok(others
-            .iter()
-            .filter(|(run, _)| has_stored(run))
-            .filter_map(|(run, _)| read_at(run))
-            .max())
+        // Outdated steps may lack an anonymization, so even a new reading must not pass them.
+        let until = |run: &Run| {
+            if run.id > self.run.id && run.recipe != self.run.recipe {
+                Some(Time(u64::MAX))
+            } else {
+                read_at(run)
+            }
+        };
+        Ok(others.iter().filter(|(run, _)| has_stored(run)).filter_map(|(run, _)| until(run)).max())
     }
 
     async fn queue(&self) -> Result<Vec<(Run, u64)>, Problem> {
@@ -134,7 +138,8 @@ impl Driver {
             Some(_) | None => urls
                 .extend(self.run.readers().filter_map(|step| step.definition.options.url.clone())),
         }
-        let text = format!("{}\n{}", self.run.pipeline, dated(&urls.join("\n"), &self.run.date));
+        let urls = Vec::from_iter(urls.iter().map(|url| spelling(&dated(url, &self.run.date))));
+        let text = format!("{}\n{}", self.run.pipeline, urls.join("\n"));
         Ok((!urls.is_empty()).then(|| RecordKey::of_id(Digest::blake3(text))))
     }
 }

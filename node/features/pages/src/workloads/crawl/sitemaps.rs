@@ -23,13 +23,18 @@ pub(super) async fn read(
     let extractor = retries.extractor();
     let mut open = Open::default();
     let mut notes = Vec::new();
+    let mut guessed = None;
     open.extend(&frontier.rules.sitemap_url);
     if frontier.rules.sitemaps {
         match retries.run(Some(first), || extractor.sitemaps_of(retries.grant(), first)).await? {
+            Ok(named) if named.is_empty() => {
+                guessed = first.join("/sitemap.xml").ok();
+                open.extend(&guessed);
+            }
             Ok(named) => open.extend(named),
             Err(error) => {
                 if let Ok(url) = first.join("/robots.txt") {
-                    list_unread(frontier, &url, &error);
+                    list_unread(frontier, &url, &error, false);
                 }
                 notes.push(unread("robots.txt", &error));
             }
@@ -44,7 +49,11 @@ pub(super) async fn read(
             }
             break;
         };
-        match retries.run(Some(&url), || extractor.sitemap(retries.grant(), &url)).await? {
+        let file = retries.run(Some(&url), || extractor.sitemap(retries.grant(), &url)).await?;
+        if file.as_ref().is_ok_and(|file| file.is_cut_off) {
+            frontier.leave_out(&url, "sitemap: the file is cut off".to_owned());
+        }
+        match file.map(|file| file.sitemap) {
             Ok(Sitemap::Index(sitemaps)) => open.extend(sitemaps),
             Ok(Sitemap::Pages(pages)) => {
                 if pages.len() >= ENTRIES_MAX {
@@ -53,7 +62,7 @@ pub(super) async fn read(
                 add(frontier, pages, first).await;
             }
             Err(error) => {
-                list_unread(frontier, &url, &error);
+                list_unread(frontier, &url, &error, guessed.as_ref() != Some(&url));
                 notes.push(unread(url.as_str(), &error));
             }
         }
@@ -76,9 +85,10 @@ async fn add(frontier: &mut Frontier, pages: Vec<String>, first: &Url) {
 }
 
 /// Many sites have no sitemap, so only one that may exist counts as not reached.
-fn list_unread(frontier: &mut Frontier, url: &Url, error: &ExtractError) {
+fn list_unread(frontier: &mut Frontier, url: &Url, error: &ExtractError, is_named: bool) {
     let is_too_large = matches!(error, ExtractError::Outbound(OutboundError::TooLarge(_)));
-    if is_too_large || Cause::of(&reason_of(error)) == Cause::Outage {
+    let cause = Cause::of(&reason_of(error));
+    if cause == Cause::Outage || cause == Cause::Unusable && (is_named || is_too_large) {
         frontier.leave_out(url, format!("sitemap: {error}"));
     }
 }
