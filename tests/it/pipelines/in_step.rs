@@ -343,3 +343,16 @@ async fn a_partial_view_of_a_site_prunes_no_unlinked_page() {
     })
     .await;
 }
+
+#[tier::api]
+async fn runs_that_may_overlap_bring_each_page_to_the_store() {
+    on_shared_nodes(async |cluster| {
+        let shop = Shop::crawled(cluster).await?;
+        let mut changed = definition();
+        changed["overlap"] = json!(true);
+        shop.client.put_pipeline("site", &changed).await?;
+        let run = shop.run(Completed).await?;
+        same("at the store", [run.steps[2].counts.done, run.summary.unchanged], [9, 9])
+    })
+    .await;
+}

@@ -8,6 +8,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse as _;
 use base::clock;
+use jobs::copies::ErasedSource;
 use jobs::runs::{Guard, NewInput, Pipeline, Run};
 use protocol::documents::ExternalId;
 use protocol::features::Feature;
@@ -184,7 +185,9 @@ async fn rejected(
     let mut shown = Vec::new();
     for mut rejected in all.into_iter().take(end).skip(skipped) {
         // The document might have been stored with a restriction.
-        if viewpoint.limited_to().is_some() {
+        if viewpoint.limited_to().is_some()
+            || is_erased(&app, caller.tenant, &run, &rejected).await?
+        {
             rejected.passages.clear();
             rejected.sha256 = None;
         }
@@ -195,10 +198,30 @@ async fn rejected(
     Ok(axum::Json(List::new(shown, next)))
 }
 
+/// Whether the passages of a document quote the source of an erased one.
+async fn is_erased(
+    app: &App,
+    tenant: TenantId,
+    run: &Run,
+    rejected: &RejectedDocument,
+) -> Result<bool, Problem> {
+    for key in run.external_keys(&rejected.id) {
+        if !rejected.passages.is_empty() && app.find::<ErasedSource>(tenant, key).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Whether a run stores the input with this id as a document that the caller does not see.
 async fn is_hidden(app: &App, viewpoint: &Viewpoint, run: &Run, id: &str) -> Result<bool, Problem> {
-    if viewpoint.limited_to().is_none() {
-        return Ok(false);
+    let Some(reader) = viewpoint.reader() else { return Ok(false) };
+    let mut collections = run
+        .steps
+        .iter()
+        .filter_map(|step| RecordKey::parse(step.definition.options.collection.as_deref()?).ok());
+    if collections.any(|name| reader.reach.closes(Some(&name))) {
+        return Ok(true);
     }
     for key in run.external_keys(id) {
         let Some((external, _)) = app.find::<ExternalId>(viewpoint.tenant, key).await? else {

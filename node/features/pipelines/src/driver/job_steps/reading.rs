@@ -89,6 +89,8 @@ impl Driver {
 
     /// The stores of a first step that reads URLs, unless its pages also lead to other results.
     fn stored_pages(&self, at: usize) -> Option<StoredPages> {
+        // A run that overlaps this one may replace a page after it was found unchanged.
+        self.run.queue.as_ref()?;
         let steps = &self.run.steps;
         let kind = |step: usize| steps[step].definition.kind;
         let follows = |later: usize, earlier: usize| self.graph.before(later).contains(&earlier);
