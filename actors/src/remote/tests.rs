@@ -265,9 +265,16 @@ async fn a_second_connection_of_a_peer_replaces_the_first() {
         let mut states = cluster.node.transport.states();
         states.mark_unchanged();
         assert_eq!(cluster.children[0].ask("dial-again 2").await, "ok");
-        states.changed().await.unwrap();
-        cluster.node.until_up(child).await;
-        assert_eq!(cluster.node.call(1, script::ECHO, 0).await, Ok(HELLO));
+        // The peer's dialer has lost its connection, and after its pause it replaces this one, perhaps during the call.
+        loop {
+            let replaced = tokio::time::timeout(Duration::from_secs(20), states.changed()).await;
+            replaced.expect("a call has failed on a connection that was not replaced").unwrap();
+            cluster.node.until_up(child).await;
+            match cluster.node.call(1, script::ECHO, 0).await {
+                Err(CallFailure::Unknown | CallFailure::NotConnected) => {}
+                answer => break assert_eq!(answer, Ok(HELLO)),
+            }
+        }
     }
     let known = cluster.node.transport.core.server.call(NodeServerMessage::GetSessions, None).await;
     assert_eq!(known.unwrap().unwrap().len(), 1, "the node server forgets what was replaced");
