@@ -46,7 +46,7 @@ export default function Analyses({ rest: [name] }) {
   const [verdict, setVerdict] = useState('anomaly');
   if (name) return html`<${Source} name=${name} />`;
   return html`<${Head} title="Analyses" text="Each source learns the usual range of its numbers. A score from 0.5 is a finding.">
-    <a class="button" href="#/incidents">Incidents</a>${act('Analyse', () => analyse(''), 'button main')}<//>
+    ${act('Analyse', () => analyse(''), 'button main')}<//>
     <${List} route="sources" query=${{ order: 'asc', limit: 10 }} columns=${SOURCES} blank=${html`<${Blank} title="No sources yet">
       <p>A source, such as a host, begins with its first measurement.</p><${Command} text="skep analysis run anomaly SOURCE FILE" /><//>`} />
     <section class="part"><div class="row results-head"><h2>Last 7 days</h2>
