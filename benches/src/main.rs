@@ -39,6 +39,7 @@ mod sample;
 mod scale;
 mod scans;
 mod sessions;
+mod sites;
 mod skep;
 mod steal_time;
 mod table;
@@ -111,6 +112,8 @@ enum Command {
     Threats(threats::Plan),
     /// Lines of logs for each CPU-second of three nodes
     Logs(logs::Plan),
+    /// The shipped pipeline over a site of 50,000 pages
+    Sites(sites::Plan),
     /// The feed of events: delay, idle and stalled streams; memory of an export of a million rows
     Feed(feed::Plan),
     /// Cost of idle nodes, and the time until a node is ready
@@ -201,6 +204,7 @@ async fn run(command: Command) -> Result<()> {
         }
         Command::Threats(plan) => tokio::task::spawn_blocking(move || threats::run(&plan)).await?,
         Command::Logs(plan) => logs::run(&plan).await,
+        Command::Sites(plan) => sites::run(&plan).await,
         Command::Feed(plan) => feed::run(&plan).await,
         Command::Idle(plan) => idle::run(&plan).await,
         Command::Growth(plan) => growth::run(&plan).await,

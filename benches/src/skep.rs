@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::programs::{self, SKEP_BIN};
 use crate::table::line;
 
-const NODES: usize = 3;
+pub(crate) const NODES: usize = 3;
 /// Shards of a cluster by default.
 pub(crate) const SHARDS: usize = 16;
 const SPREAD_WITHIN: Duration = Duration::from_secs(60);
