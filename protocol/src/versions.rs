@@ -111,6 +111,8 @@ impl ProtocolRange {
     pub const INCIDENTS: u16 = 17;
     /// First version in which pipelines keep sites in step, and pages are rendered.
     pub const SITES: u16 = 17;
+    /// First version with suggestions, comments and commenters.
+    pub const MARKUP: u16 = 17;
 
     /// Whether this version is supported.
     #[must_use]

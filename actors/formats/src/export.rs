@@ -6,6 +6,7 @@ mod atoms;
 mod blocks;
 mod check;
 mod comments;
+mod exchange;
 mod fields;
 mod formatted;
 mod html;
@@ -23,6 +24,7 @@ mod resolve;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::exchange::{Basis, Comments, Message, Part, Proposal, Receive, Received, Thread};
 pub use self::html::page;
 pub use self::redline::{Fate, Piece, Redline, Revision};
 use crate::error::ReadError;

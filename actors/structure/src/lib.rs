@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub mod clauses;
 pub mod diff;
 mod follow;
 mod infer;

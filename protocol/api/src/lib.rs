@@ -28,6 +28,7 @@ pub mod incidents;
 pub mod jobs;
 pub mod keys;
 pub mod limits;
+pub mod markup;
 pub mod mbom;
 pub mod models;
 pub mod operators;

@@ -26,7 +26,7 @@ use super::granted::Granted;
 use super::history::{DIFFS, text_at};
 use super::{NUMBER_MAX, Named, content_of, stored_document};
 
-mod clauses;
+
 mod compose;
 mod download;
 mod versions;

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use formats::export::{Fate, Redline, Revision};
 use protocol::documents::Splice;
+use structure::clauses::hunks;
 
-use super::clauses::hunks;
+
 use super::versions::History;
 
 /// Time for all comparisons of words. After it, a replaced text is one change.

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Instant;
 
-use structure::diff::{self, DiffTag, Hunk, steps};
+use crate::diff::{self, DiffTag, Hunk, steps};
 
 const NUMBER_CHARS_MAX: usize = 12;
 /// The new lines among which a changed line looks for its counterpart.
@@ -27,7 +27,8 @@ struct Comparison<'a> {
 }
 
 /// The words in which two texts differ. A number changes as a whole, and a new clause comes with its number.
-pub(super) fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
+#[must_use]
+pub fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     let texts = [old, new];
     let has_clauses = texts.iter().any(|text| text.contains('\n'))
         && texts.iter().any(|text| text.lines().any(|line| !number(line).is_empty()));
