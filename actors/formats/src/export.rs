@@ -6,6 +6,7 @@ mod atoms;
 mod blocks;
 mod check;
 mod comments;
+mod compare;
 mod exchange;
 mod fields;
 mod formatted;
