@@ -90,14 +90,15 @@ impl StoredDocument {
     }
 }
 
-/// The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also deletes and
-/// shares it.
+/// The role of a user on a document: a viewer reads it, a commenter also comments and suggests, an editor also
+/// changes it, and an owner also deletes and shares it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum DocumentRole {
     Viewer,
     Editor,
     Owner,
+    Commenter,
 }
 
 impl DocumentRole {
@@ -106,6 +107,7 @@ impl DocumentRole {
     pub fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
+            Self::Commenter => "commenter",
             Self::Editor => "editor",
             Self::Owner => "owner",
         }
@@ -116,6 +118,7 @@ impl From<stored::DocumentRole> for DocumentRole {
     fn from(role: stored::DocumentRole) -> Self {
         match role {
             stored::DocumentRole::Viewer => Self::Viewer,
+            stored::DocumentRole::Commenter => Self::Commenter,
             stored::DocumentRole::Editor => Self::Editor,
             stored::DocumentRole::Owner => Self::Owner,
         }

@@ -72,6 +72,13 @@ impl Access {
         own.map(|grant| grant.role).chain(self.granted(user)).max()
     }
 
+    /// Whether a user or a group is a commenter, which older nodes cannot decode.
+    #[must_use]
+    pub fn has_commenter(&self) -> bool {
+        self.grants.iter().any(|grant| grant.role == DocumentRole::Commenter)
+            || self.groups.iter().any(|grant| grant.role == DocumentRole::Commenter)
+    }
+
     /// Whether it restricts what was open, or at least opens nothing and raises no grant.
     #[must_use]
     pub fn narrows(&self, before: &Self) -> bool {
@@ -137,7 +144,7 @@ impl Document {
     #[must_use]
     pub fn role_of(&self, caller: Option<&Member>) -> DocumentRole {
         let allowed = |action: &Action| self.check(caller, *action).is_ok();
-        let highest = [Action::Share, Action::Edit].into_iter().find(allowed);
+        let highest = [Action::Share, Action::Edit, Action::Comment].into_iter().find(allowed);
         highest.map_or(DocumentRole::Viewer, Action::role)
     }
 }
@@ -146,6 +153,8 @@ impl Document {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Read,
+    /// Comments and suggests, which leaves the text as it is.
+    Comment,
     Edit,
     Delete,
     /// Changes the access.
@@ -158,13 +167,14 @@ impl Action {
     pub fn scope(self) -> Scope {
         match self {
             Self::Read => Scope::DocumentsRead,
-            Self::Edit | Self::Delete | Self::Share => Scope::DocumentsWrite,
+            Self::Comment | Self::Edit | Self::Delete | Self::Share => Scope::DocumentsWrite,
         }
     }
 
     fn role(self) -> DocumentRole {
         match self {
             Self::Read => DocumentRole::Viewer,
+            Self::Comment => DocumentRole::Commenter,
             Self::Edit => DocumentRole::Editor,
             Self::Delete | Self::Share => DocumentRole::Owner,
         }

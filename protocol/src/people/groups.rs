@@ -1,5 +1,6 @@
 //! Groups of users. The record of a user names its groups, so a change of members touches no document.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -38,13 +39,38 @@ pub struct UserGroupId {
     pub created_at: Time,
 }
 
-/// The role of a user on a document, the lowest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The role of a user on a document. A greater role has all rights of a lesser one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DocumentRole {
     Viewer,
     Editor,
     Owner,
+    /// Declared last, because messages between nodes number the variants.
+    Commenter,
+}
+
+impl DocumentRole {
+    fn rank(self) -> u8 {
+        match self {
+            Self::Viewer => 0,
+            Self::Commenter => 1,
+            Self::Editor => 2,
+            Self::Owner => 3,
+        }
+    }
+}
+
+impl Ord for DocumentRole {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank().cmp(&other.rank())
+    }
+}
+
+impl PartialOrd for DocumentRole {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The groups of a user, and the user's standing in the collections that have an access.

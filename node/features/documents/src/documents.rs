@@ -45,7 +45,7 @@ mod write;
 pub use access::{PutAccess, show_access};
 use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};
-pub use granted::{Granted, Redliner};
+pub use granted::{Commenter, Granted, Redliner};
 pub use list::all;
 pub use portable::check_access;
 pub use store::{

@@ -26,7 +26,6 @@ use super::granted::Granted;
 use super::history::{DIFFS, text_at};
 use super::{NUMBER_MAX, Named, content_of, stored_document};
 
-
 mod compose;
 mod download;
 mod versions;

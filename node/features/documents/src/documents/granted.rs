@@ -22,17 +22,20 @@ impl<const S: u8> FromRequestParts<App> for Granted<S> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let refusal = match Caller::from_request_parts(parts, app).await {
-            Ok(caller) => return Ok(Self(caller)),
-            Err(refusal) => refusal,
-        };
-        let caller = user_without_scope::<S>(parts, app, &refusal).await?;
-        let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
-        let of_page = Segments::<(DocumentId, u32)>::from_request_parts(parts, app).await;
-        let Ok(id) = path.map(|it| it.0.0).or_else(|_| of_page.map(|it| it.0.0)) else {
-            return Err(refusal);
-        };
-        if has_grant(app, &caller, id).await? { Ok(Self(caller)) } else { Err(refusal) }
+        let action = if S == DOCUMENTS_READ { Action::Read } else { Action::Edit };
+        admit(parts, app, action).await.map(Self)
+    }
+}
+
+/// Like [`Granted`], for the routes that the grant of a commenter opens too.
+#[derive(Debug)]
+pub struct Commenter(pub Caller<DOCUMENTS_WRITE>);
+
+impl FromRequestParts<App> for Commenter {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        admit(parts, app, Action::Comment).await.map(Self)
     }
 }
 
@@ -47,7 +50,7 @@ impl FromRequestParts<App> for Redliner {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         match Caller::from_request_parts(parts, app).await {
             Ok(caller) => Ok(Self(caller)),
-            Err(refusal) => user_without_scope(parts, app, &refusal).await.map(Self),
+            Err(refusal) => user_without_scope(parts, app, Action::Edit, &refusal).await.map(Self),
         }
     }
 }
@@ -64,14 +67,30 @@ impl Redliner {
     }
 }
 
-fn action<const S: u8>() -> Action {
-    if S == DOCUMENTS_READ { Action::Read } else { Action::Edit }
+/// The caller if it has the scope, or a grant for the action on the document of the path.
+async fn admit<const S: u8>(
+    parts: &mut Parts,
+    app: &App,
+    action: Action,
+) -> Result<Caller<S>, Problem> {
+    let refusal = match Caller::from_request_parts(parts, app).await {
+        Ok(caller) => return Ok(caller),
+        Err(refusal) => refusal,
+    };
+    let caller = user_without_scope::<S>(parts, app, action, &refusal).await?;
+    let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
+    let of_page = Segments::<(DocumentId, u32)>::from_request_parts(parts, app).await;
+    let Ok(id) = path.map(|it| it.0.0).or_else(|_| of_page.map(|it| it.0.0)) else {
+        return Err(refusal);
+    };
+    if has_grant(app, &caller, id, action).await? { Ok(caller) } else { Err(refusal) }
 }
 
 /// The caller if it is a user who was refused only for the scope of its role; otherwise the refusal stands.
 async fn user_without_scope<const S: u8>(
     parts: &mut Parts,
     app: &App,
+    action: Action,
     refusal: &Problem,
 ) -> Result<Caller<S>, Problem> {
     if refusal.code() != Code::ScopeMissing {
@@ -87,9 +106,7 @@ async fn user_without_scope<const S: u8>(
     let may_use_grants = match &caller.principal {
         Principal::User(UserToken::Session(_)) => true,
         // A token never allows more than the API key that has issued it.
-        Principal::User(token @ UserToken::Issued(_)) => {
-            token.key().scopes.has(action::<S>().scope())
-        }
+        Principal::User(token @ UserToken::Issued(_)) => token.key().scopes.has(action.scope()),
         Principal::ApiKey(_) | Principal::Operator(_) => false,
     };
     if may_use_grants && caller.viewpoint(app).await?.user().is_some() {
@@ -102,10 +119,11 @@ async fn has_grant<const S: u8>(
     app: &App,
     caller: &Caller<S>,
     id: DocumentId,
+    action: Action,
 ) -> Result<bool, Problem> {
     let viewpoint = caller.viewpoint(app).await?;
     match stored_document(app, &viewpoint, id, Consistency::Linearizable).await {
-        Ok((document, _)) => Ok(document.check(caller.user(), action::<S>()).is_ok()),
+        Ok((document, _)) => Ok(document.check(caller.user(), action).is_ok()),
         Err(problem) if problem.code() == Code::NotFound => Ok(false),
         Err(problem) => Err(problem),
     }

@@ -10,7 +10,6 @@ use formats::export::{Fate, Redline, Revision};
 use protocol::documents::Splice;
 use structure::clauses::hunks;
 
-
 use super::versions::History;
 
 /// Time for all comparisons of words. After it, a replaced text is one change.
