@@ -6,7 +6,7 @@ import { Field, Select, Ticks, ask, html, n, when } from '../parts.js';
 export const EVENTS = [
   'job.completed', 'job.failed', 'job.cancelled', 'analysis.finding', 'schedule.missed', 'watch.changed', 'watch.failed',
   'usage.threshold', 'invoice.created', 'invoice.paid', 'payment.confirmed', 'document.created', 'document.changed',
-  'document.deleted', 'redline.refused', 'pipeline.completed', 'pipeline.failed', 'cluster.restored', 'audit.recorded',
+  'document.marked', 'document.deleted', 'redline.refused', 'pipeline.completed', 'pipeline.failed', 'cluster.restored', 'audit.recorded',
   'user.created', 'user.changed', 'user.deleted', 'key.created', 'key.changed', 'key.deleted', 'plan.changed', 'flag.changed',
   'incident.opened', 'incident.escalated', 'incident.acknowledged', 'incident.expected', 'incident.closed',
 ];
