@@ -3,6 +3,7 @@
 
 mod align;
 mod atoms;
+mod basis;
 mod blocks;
 mod check;
 mod comments;
@@ -33,9 +34,14 @@ use crate::error::ReadError;
 /// The changes to write into a DOCX.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Export {
-    /// Leads from the text of the file to the old text of the redline, if they differ. It is applied without tracking.
-    pub untracked: Option<Redline>,
     pub redline: Redline,
+    /// The file for the old text. Where its text differs, it is changed without tracking.
+    pub old: Basis,
+    /// The file for the new text, if that has another one. The two are then compared as files.
+    pub new: Option<Basis>,
+    /// Their ranges are in the new text of the redline.
+    pub threads: Vec<Thread>,
+    pub comments: Comments,
 }
 
 /// A DOCX with tracked changes.
@@ -86,10 +92,10 @@ impl Formatting {
 /// memory and time: files of users go through a [`Parser`](crate::process::Parser).
 pub fn docx(original: &[u8], mut export: Export) -> Result<Exported, ReadError> {
     let has_replaced = export.redline.replace_forbidden();
-    if let Some(untracked) = &mut export.untracked {
-        untracked.replace_forbidden();
-    }
-    let mut exported = match (!original.is_empty()).then(|| formatted::write(original, &export)) {
+    let original = original.get(..export.old.bytes).unwrap_or_default();
+    let write =
+        || formatted::write(&export.old.settled(original)?, export.old.numbers(), &export.redline);
+    let mut exported = match (!original.is_empty()).then(write) {
         None => plain::write(&export.redline)?,
         Some(Ok(exported)) => exported,
         Some(Err(unfit)) => {

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use formats::export::{Export, Exported, Fate, Formatting};
+use formats::export::{Basis, Export, Exported, Fate, Formatting};
 use formats::process::{Parser, Request, Source};
 use formats::{Item, Options};
 use rand::SeedableRng as _;
@@ -85,7 +85,8 @@ fn export(plan: &Plan, file: &Path, parser: &mut Parser, counts: &mut Counts) ->
             random::change(&old, &mut StdRng::seed_from_u64(seed));
         let changes = redline.pieces.iter().filter(|piece| piece.fate != Fate::Kept);
         let changes: Vec<_> = changes.map(|it| format!("{:?} {:?}", it.fate, it.text)).collect();
-        let request = Request::Export(Export { untracked: None, redline });
+        let basis = Basis { bytes: bytes.len(), accepted: None };
+        let request = Request::Export(Export { redline, old: basis, ..Export::default() });
         let exported: Exported =
             parser.call(request, Source::Bytes(&bytes), &mut |_| ControlFlow::Continue(()))?;
         counts.add(format!("exports with the formatting {}", exported.formatting.name()), 1);

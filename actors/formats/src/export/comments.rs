@@ -1,10 +1,15 @@
-//! Adds the comments of an export to a DOCX, after those that it has.
+//! The comments of a DOCX: reads them, replaces them, or adds those of a redline's revisions.
 
+mod places;
+mod read;
+
+pub(super) use self::read::{read, threads};
 use super::markup::{DECLARATION, Marks, content};
 use super::pack::Draft;
 use super::redline::Fate;
 use crate::archive::resolve;
 use crate::error::ReadError;
+use crate::xml::Element;
 
 pub(super) const WORD: &str = "http://schemas.openxmlformats.org/wordprocessingml/2006/main";
 pub(super) const LINKS: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
@@ -18,9 +23,13 @@ const STRICT_KINDS: &str = "http://purl.oclc.org/ooxml/officeDocument/relationsh
 
 /// The entry with the comments of the entry `main`, if it links to one.
 pub(super) fn entry(draft: &Draft<'_>, main: &str) -> Result<Option<String>, ReadError> {
+    linked(draft, main, "comments")
+}
+
+fn linked(draft: &Draft<'_>, main: &str, kind: &str) -> Result<Option<String>, ReadError> {
     let Some(links) = draft.tree(&links_of(main))? else { return Ok(None) };
     let mut all = links.top().all("Relationship");
-    let link = all.find(|it| it.attribute("Type").is_some_and(|kind| kind.ends_with("/comments")));
+    let link = all.find(|it| kind_of(*it) == kind);
     Ok(link.and_then(|link| resolve(main, &link.attribute("Target")?)))
 }
 
@@ -78,6 +87,15 @@ fn append(draft: &mut Draft<'_>, name: &str, new: &str, xml: &str) -> Result<(),
     let end = tag.split_ascii_whitespace().next().unwrap_or(tag);
     draft.entries.insert(name.to_owned(), format!("{DECLARATION}<{tag}>{old}{xml}</{end}>"));
     Ok(())
+}
+
+fn is_anchor(element: Element<'_>) -> bool {
+    matches!(element.name(), "commentRangeStart" | "commentRangeEnd" | "commentReference")
+}
+
+/// The last word of the type of a link.
+fn kind_of(link: Element<'_>) -> String {
+    link.attribute("Type").unwrap_or_default().rsplit('/').next().unwrap_or_default().to_owned()
 }
 
 fn links_of(entry: &str) -> String {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::atoms::{self, Atom, Count};
+use super::basis::{self, Numbers};
 use super::blocks::{self, Blocks, Line};
 use super::inline::{self, Inline};
 use super::markup::Marks;
@@ -12,10 +13,11 @@ use super::outcome::{Number, Outcome};
 use super::pack::Draft;
 use super::plan::Plan;
 use super::redline::{Fate, Piece, Redline, Side};
-use super::{
-    Export, Exported, Formatting, Unfit, align, check, comments, fields, labels, render, resolve,
-};
+use super::{Exported, Formatting, Unfit, align, check, comments, fields, labels, render, resolve};
 use crate::docx::trace::{Kind, Trace};
+
+pub(super) const ACCEPTED: &str = "the original has tracked changes of its own, which are accepted";
+const HIDDEN: &str = "the original has hidden text, which stays in the file";
 
 /// Most attempts at one file. Each widens all changes that the last one got wrong.
 const ATTEMPTS_MAX: usize = 10;
@@ -46,42 +48,69 @@ struct Tracked<'a> {
     has_orphans: bool,
 }
 
-pub(super) fn write(file: &[u8], export: &Export) -> Result<Exported, Unfit> {
+/// Brings a file up to the old text of a redline, and tracks its changes.
+pub(super) fn write(file: &[u8], numbers: Numbers, redline: &Redline) -> Result<Exported, Unfit> {
+    with_accepted(file, |original| write_into(original, numbers, redline))
+}
+
+/// Brings a file up to a text, without tracking.
+pub(super) fn apply(file: &[u8], numbers: Numbers, text: &str) -> Result<Exported, Unfit> {
+    with_accepted(file, |mut original| {
+        let Some(untracked) = basis::difference(&mut original, numbers, text)? else {
+            let notes = Vec::from_iter(original.trace.has_hidden_text.then(|| HIDDEN.to_owned()));
+            return Ok(Exported {
+                bytes: original.file.to_vec(),
+                formatting: Formatting::Kept,
+                notes,
+            });
+        };
+        let mut tracked = track(&original, &untracked)?;
+        Ok(finish(std::mem::take(&mut tracked.accepted), &tracked, &original))
+    })
+}
+
+fn with_accepted(
+    file: &[u8],
+    write: impl FnOnce(Original<'_>) -> Result<Exported, Unfit>,
+) -> Result<Exported, Unfit> {
     let original = Original::read(file)?;
     // The texts of the versions have these changes accepted. Left open, they could be rejected into a text that no
     // version had.
     let Some(accepted) = resolve::accepted(&original)? else {
-        return write_into(&original, export);
+        return write(original);
     };
     let settled = Original::read(&accepted)?;
     if !check::lines(&settled.text).eq(check::lines(&original.text)) {
         return Err(Unfit::Unusual);
     }
-    let mut exported = write_into(&settled, export)?;
-    exported
-        .notes
-        .push("the original has tracked changes of its own, which are accepted".to_owned());
+    let mut exported = write(settled)?;
+    exported.notes.push(ACCEPTED.to_owned());
     Ok(exported)
 }
 
-fn write_into(first: &Original<'_>, export: &Export) -> Result<Exported, Unfit> {
-    let Some(untracked) = &export.untracked else {
-        return finish(&track(first, &export.redline)?, first);
+fn write_into(
+    mut first: Original<'_>,
+    numbers: Numbers,
+    redline: &Redline,
+) -> Result<Exported, Unfit> {
+    let Some(untracked) = basis::difference(&mut first, numbers, &redline.text(Side::Old))? else {
+        let tracked = track(&first, redline)?;
+        return Ok(finish(tracked.draft.pack()?, &tracked, &first));
     };
-    let before = track(first, untracked)?;
+    let before = track(&first, &untracked)?;
     let mut second = Original::read(&before.accepted)?;
     // The old text may have other numbers than Word has counted by now, and the tokens must match it.
     let counted = second.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
     for (token, number) in counted.zip(&before.numbers) {
         token.text.replace_range(..token.text.trim_end().len(), &number.text);
     }
-    let mut tracked = track(&second, &export.redline)?;
+    let mut tracked = track(&second, redline)?;
     tracked.widened += before.widened;
     tracked.is_renumbered |= before.is_renumbered;
-    finish(&tracked, first)
+    Ok(finish(tracked.draft.pack()?, &tracked, &first))
 }
 
-fn finish(tracked: &Tracked<'_>, original: &Original<'_>) -> Result<Exported, Unfit> {
+fn finish(bytes: Vec<u8>, tracked: &Tracked<'_>, original: &Original<'_>) -> Exported {
     let Tracked { widened, is_renumbered, has_orphans, .. } = *tracked;
     let widening = format!(
         "Word cannot track some changes exactly, so more text is replaced and may look different (places: {widened})"
@@ -90,11 +119,11 @@ fn finish(tracked: &Tracked<'_>, original: &Original<'_>) -> Result<Exported, Un
         (widened > 0, &*widening),
         (is_renumbered, "Word counts clauses and notes anew, so some numbers differ from the text"),
         (has_orphans, "a note is deleted together with its mark, although the text still has it"),
-        (original.trace.has_hidden_text, "the original has hidden text, which stays in the file"),
+        (original.trace.has_hidden_text, HIDDEN),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
     let formatting = if widened > 0 { Formatting::Partial } else { Formatting::Kept };
-    Ok(Exported { bytes: tracked.draft.pack()?, formatting, notes: notes.collect() })
+    Exported { bytes, formatting, notes: notes.collect() }
 }
 
 fn track<'a>(original: &Original<'a>, redline: &Redline) -> Result<Tracked<'a>, Unfit> {

@@ -4,7 +4,7 @@ mod random;
 
 use std::io::{Cursor, Read as _};
 
-use formats::export::{self, Export, Exported, Fate, Formatting, Redline, Revision};
+use formats::export::{self, Basis, Export, Exported, Fate, Formatting, Redline, Revision};
 
 use super::files::{docx, links, paragraph, run, run_with};
 
@@ -38,7 +38,15 @@ fn redline(marked: &str, comment: Option<&str>) -> Redline {
 }
 
 fn exported(file: &[u8], marked: &str) -> Exported {
-    export::docx(file, Export { untracked: None, redline: redline(marked, None) }).expect("a file")
+    written(file, redline(marked, None))
+}
+
+fn written(file: &[u8], redline: Redline) -> Exported {
+    export::docx(file, Export { redline, old: basis(file), ..Export::default() }).expect("a file")
+}
+
+fn basis(file: &[u8]) -> Basis {
+    Basis { bytes: file.len(), accepted: None }
 }
 
 fn entry(file: &[u8], name: &str) -> String {
@@ -265,8 +273,7 @@ fn a_comment_covers_its_change_and_joins_those_of_the_original() {
     let links = links(&[("comments", "remarks.xml")]);
     let others = [("word/remarks.xml", &*comments), ("word/_rels/document.xml.rels", &links)];
     let redline = redline("a [-b-]{+x+} c", Some("Too\nlong"));
-    let export = Export { untracked: None, redline };
-    let bytes = export::docx(&docx(&paragraph("a b c"), &others), export).expect("a file").bytes;
+    let bytes = written(&docx(&paragraph("a b c"), &others), redline).bytes;
     assert_eq!(shown(&bytes, BODY), "a «[-b-]{+x+}» c¶");
     assert_eq!(shown(&bytes, "word/remarks.xml"), "Old¶Too¶long¶");
     assert!(entry(&bytes, "word/remarks.xml").contains(r#"w:id="4" w:author="Buyer &lt;&quot;A"#));
@@ -274,16 +281,15 @@ fn a_comment_covers_its_change_and_joins_those_of_the_original() {
 
 #[test]
 fn the_comment_on_a_new_paragraph_goes_away_with_it() {
-    let export = Export { untracked: None, redline: redline("a\n{+new\n+}b", Some("Why")) };
-    let bytes = export::docx(&docx(&["a", "b"].map(paragraph).concat(), &[]), export);
-    assert_eq!(shown(&bytes.expect("a file").bytes, BODY), "a¶{+new+}{++}¶+b¶");
+    let file = docx(&["a", "b"].map(paragraph).concat(), &[]);
+    let bytes = written(&file, redline("a\n{+new\n+}b", Some("Why"))).bytes;
+    assert_eq!(shown(&bytes, BODY), "a¶{+new+}{++}¶+b¶");
 }
 
 #[test]
 fn earlier_edits_are_applied_without_tracking() {
-    let untracked = Some(redline("[-1. Fees\n-]2. Term\nSigned{+ today+}", None));
     let redline = redline("2. [-Term-]{+Notice+}\nSigned today", None);
-    let bytes = export::docx(&clauses(), Export { untracked, redline }).expect("a file").bytes;
+    let bytes = written(&clauses(), redline).bytes;
     assert_eq!(shown(&bytes, BODY), "#[-Term-]{+Notice+}¶Signed today¶");
 }
 

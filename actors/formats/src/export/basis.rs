@@ -1,0 +1,118 @@
+//! Brings a kept file up to the text of a version, without tracked changes.
+
+use std::borrow::Cow;
+use std::time::{Duration, Instant};
+
+use structure::clauses;
+use structure::diff::Hunk;
+
+use super::original::Original;
+use super::redline::{Fate, Redline, Side};
+use super::{Basis, Exported, Unfit, align, formatted, plain};
+
+/// After this time, the rest of two texts counts as one change.
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+/// A DOCX without tracked changes.
+pub(super) type Materialized = Exported;
+
+/// Whose numbers count where a file and a text differ in nothing else.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Numbers {
+    /// Those of the text, even if they have to be typed.
+    Stated,
+    /// Those that Word counts. A text lags behind them when only some changes of a comparison are accepted.
+    Counted,
+}
+
+/// A DOCX that reads as `text`, apart from white space and the numbers that Word counts. It is plain if `file` is empty.
+pub(super) fn materialize(file: &[u8], basis: &Basis, text: &str) -> Result<Materialized, Unfit> {
+    let mut redline = Redline::new([(text, Fate::Kept)], Vec::new());
+    redline.replace_forbidden();
+    if file.is_empty() {
+        return Ok(plain::write(&redline)?);
+    }
+    formatted::apply(&basis.settled(file)?, basis.numbers(), &redline.text(Side::New))
+}
+
+impl Basis {
+    /// The file with the changes of a comparison decided.
+    pub(super) fn settled<'a>(&self, file: &'a [u8]) -> Result<Cow<'a, [u8]>, Unfit> {
+        match &self.accepted {
+            Some(_) => Err(Unfit::Unusual),
+            None => Ok(file.into()),
+        }
+    }
+
+    pub(super) fn numbers(&self) -> Numbers {
+        if self.accepted.is_some() { Numbers::Counted } else { Numbers::Stated }
+    }
+}
+
+/// The changes that lead from the tokens of a file to a text; `None` if there are none.
+pub(super) fn difference(
+    original: &mut Original<'_>,
+    numbers: Numbers,
+    new: &str,
+) -> Result<Option<Redline>, Unfit> {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let old = match numbers {
+        Numbers::Stated => original.text.clone(),
+        Numbers::Counted => adopt_numbers(original, new, deadline)?,
+    };
+    if old == new {
+        return Ok(None);
+    }
+    let mut pieces = Vec::new();
+    let mut done = 0;
+    for [deleted, inserted] in joined(clauses::hunks(&old, new, deadline), &old) {
+        pieces.push((&old[done..deleted.start], Fate::Kept));
+        done = deleted.end;
+        pieces.extend([(&old[deleted], Fate::Deleted(0)), (&new[inserted], Fate::Inserted(0))]);
+    }
+    pieces.push((&old[done..], Fate::Kept));
+    let mut redline = Redline::new(pieces, Vec::new());
+    redline.replace_forbidden();
+    Ok(Some(redline))
+}
+
+/// Joins the changes that only a space separates.
+fn joined(mut hunks: Vec<Hunk>, old: &str) -> Vec<Hunk> {
+    hunks.dedup_by(|next, last| {
+        let is_adjacent = &old[last[0].end..next[0].start] == " ";
+        if is_adjacent {
+            last[0].end = next[0].end;
+            last[1].end = next[1].end;
+        }
+        is_adjacent
+    });
+    hunks
+}
+
+/// Gives the counted tokens the numbers that `new` has for them, and returns the text of the tokens. Typed numbers
+/// stay, because a change of them is a change of the file.
+fn adopt_numbers(
+    original: &mut Original<'_>,
+    new: &str,
+    deadline: Instant,
+) -> Result<String, Unfit> {
+    let old = format!("{}\n", original.text);
+    let spans = align::spans(&original.trace.tokens, &old).ok_or(Unfit::Unusual)?;
+    let is_number = |span: &&align::Span<'_>| {
+        span.source.start == 0 && span.token.is_some_and(|token| token.kind.is_counted())
+    };
+    let places: Vec<_> = spans.iter().filter(is_number).map(|span| span.bytes.clone()).collect();
+    let hunks = clauses::hunks(&original.text, new, deadline);
+    let counted = original.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
+    let mut text = String::new();
+    let mut done = 0;
+    for (token, place) in counted.zip(places) {
+        let next = hunks.get(hunks.partition_point(|[old, _]| old.start < place.start));
+        let Some([from, to]) = next.filter(|[old, _]| old.end <= place.end) else { continue };
+        let number = &new[to.clone()];
+        token.text.replace_range(from.start - place.start..from.end - place.start, number);
+        text.extend([&old[done..from.start], number]);
+        done = from.end;
+    }
+    Ok(text + &original.text[done..])
+}
