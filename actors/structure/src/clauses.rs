@@ -1,10 +1,16 @@
 //! Compares texts clause by clause. An inserted clause changes the numbers of all later ones, and a comparison of mere
 //! words would match parts of those numbers with each other.
 
+mod alignment;
+mod numbers;
+#[cfg(test)]
+mod tests;
+
 use std::collections::HashSet;
 use std::ops::Range;
 use std::time::Instant;
 
+pub use self::alignment::Alignment;
 use crate::diff::{self, DiffTag, Hunk, steps};
 
 const NUMBER_CHARS_MAX: usize = 12;
@@ -24,34 +30,94 @@ struct Comparison<'a> {
     lines: [Vec<Line<'a>>; 2],
     deadline: Instant,
     hunks: Vec<Hunk>,
+    /// The lines that both texts have, but with another beginning.
+    relabelled: Vec<[usize; 2]>,
 }
 
 /// The words in which two texts differ. A number changes as a whole, and a new clause comes with its number.
 #[must_use]
 pub fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
-    let texts = [old, new];
-    let has_clauses = texts.iter().any(|text| text.contains('\n'))
-        && texts.iter().any(|text| text.lines().any(|line| !number(line).is_empty()));
-    if !has_clauses || Instant::now() >= deadline {
-        return diff::hunks(old, new, deadline);
+    Comparison::new([old, new], deadline).hunks
+}
+
+/// Those of the [`hunks`] that only count anew: the numbers of clauses, and the marks of notes, that both texts have.
+#[must_use]
+pub fn renumbered(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
+    Comparison::new([old, new], deadline).renumbered()
+}
+
+/// The [`hunks`] without those of [`renumbered`].
+#[must_use]
+pub fn changes(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
+    let comparison = Comparison::new([old, new], deadline);
+    let renumbered: HashSet<_> = comparison.renumbered().into_iter().collect();
+    comparison.hunks.into_iter().filter(|hunk| !renumbered.contains(hunk)).collect()
+}
+
+impl<'a> Comparison<'a> {
+    fn new(texts: [&'a str; 2], deadline: Instant) -> Self {
+        let lines = [Vec::new(), Vec::new()];
+        let mut comparison =
+            Self { texts, lines, deadline, hunks: Vec::new(), relabelled: Vec::new() };
+        let has_clauses = texts.iter().any(|text| text.contains('\n'))
+            && texts.iter().any(|text| text.lines().any(|line| !number(line).is_empty()));
+        if has_clauses && Instant::now() < deadline {
+            comparison.clauses();
+        } else {
+            comparison.hunks = diff::hunks(texts[0], texts[1], deadline);
+        }
+        comparison
     }
-    let lines = texts.map(lines);
-    let [old, new] = lines.each_ref().map(|lines| -> Vec<_> {
-        lines.iter().map(|line| line.rest.trim_end_matches('\n')).collect()
-    });
-    let mut comparison = Comparison { texts, lines, deadline, hunks: Vec::new() };
-    for step in steps(&old, &new, deadline) {
-        match step.as_tag_tuple() {
-            (DiffTag::Equal, old, new) => old.zip(new).for_each(|(a, b)| comparison.pair([a, b])),
-            (DiffTag::Delete | DiffTag::Insert | DiffTag::Replace, old, new) => {
-                comparison.changed(old, new);
+
+    fn clauses(&mut self) {
+        self.lines = self.texts.map(lines);
+        let wordings = self.lines.each_ref().map(|it| Vec::from_iter(it.iter().map(Line::wording)));
+        let [old, new] =
+            wordings.each_ref().map(|it| Vec::from_iter(it.iter().map(String::as_str)));
+        let mut ends = [0, 0];
+        for step in steps(&old, &new, self.deadline) {
+            // Only the lengths of a step are reliable: its empty side may name another place.
+            let old = ends[0]..ends[0] + step.old_range().len();
+            let new = ends[1]..ends[1] + step.new_range().len();
+            ends = [old.end, new.end];
+            match step.tag() {
+                DiffTag::Equal => old.zip(new).for_each(|(a, b)| self.pair([a, b])),
+                DiffTag::Delete | DiffTag::Insert | DiffTag::Replace => self.changed(old, new),
             }
         }
     }
-    comparison.hunks
-}
 
-impl Comparison<'_> {
+    fn renumbered(&self) -> Vec<Hunk> {
+        if self.relabelled.is_empty() {
+            return Vec::new();
+        }
+        let [old, new] = self.texts.map(numbers::of_lines);
+        let shift_max = old.iter().flatten().count().max(new.iter().flatten().count());
+        let mut places = HashSet::new();
+        let mut notes = HashSet::new();
+        for &[from, to] in &self.relabelled {
+            let numbers = old[from].as_ref().zip(new[to].as_ref());
+            if numbers.is_some_and(|(old, new)| old.can_become(new, shift_max)) {
+                let lines = [&self.lines[0][from], &self.lines[1][to]];
+                places.insert(lines.map(Line::number_bytes));
+                if lines[0].number.starts_with('[') {
+                    notes.insert(lines.map(|line| Some(line.number)));
+                }
+            }
+        }
+        // A mark follows its note. After a space it may be a blank of a draft, as in `within [3] days`.
+        let mark = |hunk: &Hunk, side: usize| {
+            let (before, rest) =
+                self.texts[side].split_at_checked(hunk[side].start.checked_sub(1)?)?;
+            rest.get(..hunk[side].len() + "[]".len())
+                .filter(|_| !before.ends_with([' ', '\t', '$', '€', '£']))
+        };
+        let is_counted = |hunk: &&Hunk| {
+            places.contains(*hunk) || notes.contains(&[mark(hunk, 0), mark(hunk, 1)])
+        };
+        self.hunks.iter().filter(is_counted).cloned().collect()
+    }
+
     /// Pairs the lines that resemble each other.
     fn changed(&mut self, mut old: Range<usize>, mut new: Range<usize>) {
         let deadline = self.deadline;
@@ -73,11 +139,13 @@ impl Comparison<'_> {
 
     fn pair(&mut self, indexes: [usize; 2]) {
         let lines = [0, 1].map(|side| &self.lines[side][indexes[side]]);
-        let numbers = lines.map(|line| line.start..line.start + line.number.len());
         let rests =
             lines.map(|it| it.start + it.number.len()..it.start + it.number.len() + it.rest.len());
         let is_same = lines[0].rest == lines[1].rest;
-        self.hunks.extend((lines[0].number != lines[1].number).then_some(numbers));
+        if lines[0].number != lines[1].number {
+            self.hunks.push(lines.map(Line::number_bytes));
+            self.relabelled.push(indexes);
+        }
         if !is_same {
             self.words(&rests);
         }
@@ -92,6 +160,7 @@ impl Comparison<'_> {
             start(indexes[side].start)..start(indexes[side].end)
         });
         match lines {
+            [[], []] => {}
             [[old], [new]] if old.number == new.number => self.words(&bytes),
             _ if lines.into_iter().flatten().all(|line| line.number.is_empty()) => {
                 self.words(&bytes)
@@ -109,6 +178,22 @@ impl Comparison<'_> {
     }
 }
 
+impl Line<'_> {
+    fn number_bytes(&self) -> Range<usize> {
+        self.start..self.start + self.number.len()
+    }
+
+    /// The line without all that Word may count.
+    fn wording(&self) -> String {
+        if self.rest.trim().is_empty() && !self.number.contains(' ') {
+            // A column of figures has nothing else to pair its lines by.
+            return self.number.to_owned();
+        }
+        let pieces = self.rest.trim_end_matches('\n').split_inclusive(['[', ']']);
+        pieces.filter(|piece| piece.strip_suffix(']').and_then(numbers::mark).is_none()).collect()
+    }
+}
+
 fn lines(text: &str) -> Vec<Line<'_>> {
     let mut start = 0;
     let mut lines = Vec::new();
@@ -120,8 +205,11 @@ fn lines(text: &str) -> Vec<Line<'_>> {
     lines
 }
 
-/// The first word of a line if it is like `1.2`, `(a)` or `•`.
+/// The first word of a line if it is like `1.2`, `(a)` or `•`. It serves to pair lines, and may be an amount.
 fn number(line: &str) -> &str {
+    if let Some(label) = numbers::label(line) {
+        return label;
+    }
     let word = line.split_once(' ').map_or("", |(word, _)| word);
     let is_number = word.ends_with(['.', ')']) || !word.contains(char::is_alphabetic);
     if is_number && word.chars().count() <= NUMBER_CHARS_MAX && !word.contains('\t') {
