@@ -1,13 +1,16 @@
-//! Finds the users that a request names, by their names or by their mail addresses.
+//! Finds the users that a request names, by their names or by their mail addresses, and mails them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actors::outbox::Mail;
 use api::records::Resource as _;
+use base::clock;
 use base::host_names::folded_address;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::TenantId;
+use protocol::id::MessageId;
 use protocol::people::{KeyMaker, User, UserId};
-use protocol::records::{Check, Record, RecordId, RecordKey, RecordVersion};
+use protocol::records::{Check, Record, RecordId, RecordKey, RecordVersion, Write};
 use protocol::versions::ProtocolRange;
 use raft::boxed;
 
@@ -15,6 +18,10 @@ use crate::app::App;
 use crate::auth::{Caller, Principal};
 use crate::error::{Problem, internal};
 use crate::json::Item;
+
+mod settings;
+
+pub use settings::Settings;
 
 const LOOKUPS_AT_ONCE: usize = 16;
 /// The longest mail address.
@@ -180,4 +187,10 @@ pub async fn by_addresses(
         }
     }
     Ok(found)
+}
+
+/// The write that adds a mail to the outbox of a tenant.
+pub fn send_mail(app: &App, tenant: TenantId, mail: &Mail) -> Result<Write, Problem> {
+    let id = MessageId(clock::new_id().as_u128());
+    mail.message(&app.pepper()?, tenant, id).map(Write::Send).ok_or_else(|| internal(()))
 }

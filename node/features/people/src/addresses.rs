@@ -14,12 +14,12 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::NoQuery;
 use web::reads;
+use web::users::{Settings, send_mail};
 
 use crate::attempts::{Attempt, Counter, RESETS};
 use crate::hashing::Password;
 use crate::passwords::{check_current, own_account};
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::settings::Settings;
 use crate::tokens::{LinkToken, Purpose, TOKEN_CHARS_MAX};
 use crate::{anonymous, changes, mail, users};
 
@@ -83,7 +83,7 @@ async fn request(app: App, caller: Caller<ANY>, body: SecretBody<ChangeEmail>) -
         let now = own_account(&app, &caller).await?;
         let user = User { pending_email: Some(body.value.email.clone()), ..now.user };
         let mut transaction = replacing(&user, now.stored.version)?;
-        transaction.writes.push(mail::send(
+        transaction.writes.push(send_mail(
             &app,
             tenant.id,
             &mail::verification(&app, &tenant, &user)?,

@@ -3,15 +3,13 @@
 
 use actors::outbox::Mail;
 use base::clock;
-use protocol::id::MessageId;
 use protocol::people::User;
-use protocol::records::Write;
 use protocol::tenants::Tenant;
 use protocol::{TenantId, Time};
 use web::app::App;
 use web::error::{Problem, internal};
+use web::users::Settings;
 
-use crate::settings::Settings;
 use crate::tokens::{LinkToken, Purpose};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -66,12 +64,6 @@ pub(crate) fn welcome(app: &App, tenant: &Tenant, user: &User) -> Result<Mail, P
     let subject = "Welcome to skep".to_owned();
     let expires_at = clock::now().plus_ms(WEEK_MS);
     Ok(Mail { kind: "mail.welcome".to_owned(), to: address(user)?, subject, text, expires_at })
-}
-
-/// The write that adds a mail to the outbox of a tenant.
-pub(crate) fn send(app: &App, tenant: TenantId, mail: &Mail) -> Result<Write, Problem> {
-    let id = MessageId(clock::new_id().as_u128());
-    mail.message(&app.pepper()?, tenant, id).map(Write::Send).ok_or_else(|| internal(()))
 }
 
 /// The token is in the fragment, which a browser sends to no server.

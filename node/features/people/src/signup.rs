@@ -22,12 +22,12 @@ use web::json::{FromShape, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::NoQuery;
+use web::users::{Settings, send_mail};
 
 use crate::accounts::AddressKey;
 use crate::attempts::{Attempt, Counter, SIGNUPS, client_of};
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::settings::Settings;
 use crate::{anonymous, directory, gate, mail, users};
 
 pub(crate) fn operations() -> Operations {
@@ -182,7 +182,7 @@ async fn add_admin(
     let mut transaction = users::insertion(admin, address)?;
     if app.feature::<Settings>()?.has_mail {
         let write = if admin.password_hash.is_some() { mail::welcome } else { mail::invitation };
-        transaction.writes.push(mail::send(app, tenant.id, &write(app, tenant, admin)?)?);
+        transaction.writes.push(send_mail(app, tenant.id, &write(app, tenant, admin)?)?);
     }
     app.propose_transaction(tenant.id, transaction).await?.written()
 }

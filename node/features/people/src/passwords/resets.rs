@@ -19,13 +19,13 @@ use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::NoQuery;
 use web::reads;
+use web::users::{Settings, send_mail};
 
 use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
 use crate::attempts::{Attempt, Counter, RESETS};
 use crate::directory::NamedTenant;
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::settings::Settings;
 use crate::tokens::{LinkToken, Purpose, TOKEN_CHARS_MAX};
 use crate::{anonymous, directory, gate, mail, sessions};
 
@@ -132,7 +132,7 @@ async fn send_links(app: &App, context: &Context, wanted: &RequestReset) -> Resu
     let mut queued = Ok(());
     // The first tenant with room in its outbox carries the mail.
     for (tenant, _) in &accounts {
-        let writes = vec![mail::send(app, tenant.id, &mail)?];
+        let writes = vec![send_mail(app, tenant.id, &mail)?];
         let transaction = Transaction { writes, ..Transaction::default() };
         let command = Command::Transact(tenant.id, Box::new(transaction));
         let proposed = anonymous::propose(app, context, command, StatusCode::ACCEPTED).await?;

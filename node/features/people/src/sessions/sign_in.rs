@@ -19,6 +19,7 @@ use web::openapi::ProblemResponse;
 use web::optimistic::{ATTEMPTS_MAX, contended};
 use web::query::NoQuery;
 use web::reads;
+use web::users::Settings;
 
 use super::Proof;
 use crate::accounts::{ADDRESS_BYTES_MAX, Account, AddressKey};
@@ -26,7 +27,6 @@ use crate::directory::{self, NamedTenant};
 use crate::gate::Guess;
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::settings::Settings;
 use crate::{anonymous, factors};
 
 /// Body of `POST /v1/sessions`.

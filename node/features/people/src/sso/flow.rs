@@ -18,13 +18,13 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, NoQuery, Parameters, Query, Segments};
 use web::served::NotInLog;
+use web::users::Settings;
 
 use super::calls::ProviderCalls;
 use super::exchange::Exchange;
 use super::provider::TenantProvider;
 use super::state::{STATE_S, SignIn};
 use super::{identities, quoted_error, refusal, unusable};
-use crate::settings::Settings;
 
 const CALLBACK: &str = "/v1/sso/callback";
 const COOKIE_NAME: &str = "skep_sso";

@@ -26,13 +26,13 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::{Cost, replacing};
 use web::query::{Query, Read};
 use web::reads;
+use web::users::Settings;
 
 use super::calls::ProviderCalls;
 use super::discovery;
 use super::flow::redirect_uri;
 use super::provider::{Provider, TenantProvider, end_stale_sessions};
 use crate::secret_body::SecretBody;
-use crate::settings::Settings;
 use crate::{admins, roles, sessions};
 
 const PATH: &str = "/v1/identity-provider";

@@ -13,11 +13,11 @@ use web::json::{FromShape, Item, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::optimistic::{Cost, replacing};
 use web::reads;
+use web::users::{Settings, send_mail};
 
 use crate::accounts::{AddressKey, UserAddress, parse_address};
 use crate::hashing::Password;
 use crate::secret_body::{BODY_BYTES_MAX, SecretBody};
-use crate::settings::Settings;
 use crate::{changes, directory, gate, mail, roles};
 
 /// Body of `POST /v1/users`.
@@ -141,11 +141,7 @@ async fn decide(
                 "no invitation can be sent without the setting mail.url: give a password, or ask for a link",
             );
         }
-        transaction.writes.push(mail::send(
-            app,
-            tenant.id,
-            &mail::invitation(app, &tenant, user)?,
-        )?);
+        transaction.writes.push(send_mail(app, tenant.id, &mail::invitation(app, &tenant, user)?)?);
     }
     directory::add(app, address, tenant.id).await?;
     Ok(transaction)

@@ -1,15 +1,16 @@
 //! The settings of a node that concern people.
 
 use config::Config;
-use web::app::App;
-use web::error::{Code, Problem};
 
-/// State of this feature: `app.feature::<Settings>()`.
+use crate::app::App;
+use crate::error::{Code, Problem};
+
+/// The feature `people` keeps them for all features: `app.feature::<Settings>()`.
 #[derive(Debug)]
 pub struct Settings {
-    pub(crate) signup: bool,
-    pub(crate) has_mail: bool,
-    pub(crate) public_url: Option<String>,
+    pub signup: bool,
+    pub has_mail: bool,
+    pub public_url: Option<String>,
 }
 
 impl Settings {
@@ -25,7 +26,7 @@ impl Settings {
 
     /// The URL at which people reach the cluster, without a trailing slash. It never comes from the header `Host`,
     /// with which a client could have the token of another person sent to a server of its own.
-    pub(crate) fn public_url(&self, app: &App) -> Result<String, Problem> {
+    pub fn public_url(&self, app: &App) -> Result<String, Problem> {
         if let Some(url) = &self.public_url {
             return Ok(url.clone());
         }
