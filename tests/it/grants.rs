@@ -18,6 +18,7 @@ mod leaks;
 mod moves;
 mod releases;
 mod roles;
+mod sharing;
 
 /// A tenant with users.
 struct Team<'a> {

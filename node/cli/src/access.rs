@@ -21,6 +21,7 @@ pub struct Grantee {
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub enum Role {
     Viewer,
+    Commenter,
     Editor,
     Owner,
 }
@@ -29,6 +30,7 @@ impl From<Role> for DocumentRole {
     fn from(role: Role) -> Self {
         match role {
             Role::Viewer => Self::Viewer,
+            Role::Commenter => Self::Commenter,
             Role::Editor => Self::Editor,
             Role::Owner => Self::Owner,
         }
@@ -38,6 +40,7 @@ impl From<Role> for DocumentRole {
 pub(crate) enum Action {
     Show,
     Share(Grantee, Role),
+    ShareAndNotify(Grantee, Role),
     Unshare(Grantee),
     Restrict,
     Open,
@@ -52,9 +55,10 @@ pub(crate) async fn run(
     let noun = noun(of);
     let now = client.access(of).await?.body;
     let mut wanted = AccessChange { access: now.clone().into(), groups: None };
+    let notifies = matches!(action, Action::ShareAndNotify(..));
     match action {
         Action::Show => return show(&now, of, output),
-        Action::Share(grantee, role) => {
+        Action::Share(grantee, role) | Action::ShareAndNotify(grantee, role) => {
             grantee.remove(&now, &mut wanted);
             grantee.add(role.into(), &mut wanted);
         }
@@ -71,7 +75,16 @@ pub(crate) async fn run(
         Action::Open => wanted.access.restricted = false,
     }
     // With the version, the command does not undo a change that came in between.
-    show(&client.put_access(of, &wanted, Some(now.version)).await?.body, of, output)
+    let version = Some(now.version);
+    let changed = match of {
+        AccessOf::Document(id) if notifies => {
+            client.put_access_and_notify(id, &wanted, version).await?
+        }
+        AccessOf::Document(_) | AccessOf::Collection(_) => {
+            client.put_access(of, &wanted, version).await?
+        }
+    };
+    show(&changed.body, of, output)
 }
 
 impl Grantee {
@@ -129,6 +142,9 @@ fn show(access: &DocumentAccess, of: AccessOf<'_>, output: Output) -> Result<(),
     }
     if !access.groups.is_empty() {
         output.items(&access.groups, &["group", "role"])?;
+    }
+    if let Some(count) = access.notified {
+        output.line(&format!("users who get a mail: {count}"))?;
     }
     Ok(())
 }

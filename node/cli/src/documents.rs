@@ -34,6 +34,11 @@ pub enum Command {
         #[arg(long, env = "SKEP_TITLE", value_name = "TEXT")]
         title: Option<String>,
     },
+    /// The documents that were made from a file, or have its text
+    Duplicates {
+        /// The SHA-256 of the file, as sha256sum prints it
+        sha256: String,
+    },
     /// Print the text of a document exactly; a terminal gets no control characters
     Text {
         /// The document
@@ -142,6 +147,11 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             if all.is_empty() {
                 scope::explain_empty(&client, &scope, output).await;
             }
+            output.items(&all, FIELDS)?;
+        }
+        Command::Duplicates { sha256 } => {
+            let all = all_pages(async |cursor| client.documents_with_source(&sha256, cursor).await)
+                .await?;
             output.items(&all, FIELDS)?;
         }
         Command::Move { id, collection } => {

@@ -135,6 +135,32 @@ pub struct DocumentAccess {
     pub groups: Vec<DocumentGroupGrant>,
     /// Counts from 1, independently of the versions of the text. It is the entity tag.
     pub version: u64,
+    /// The number of users who get a mail. Only in the response to a request with `notify`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notified: Option<usize>,
+}
+
+/// The users and groups that match a text, the exact matches first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Grantees {
+    pub data: Vec<Grantee>,
+}
+
+/// A user or a group that can get a grant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Grantee {
+    pub kind: GranteeKind,
+    pub name: String,
+    pub display_name: Option<String>,
+    pub email: Option<String>,
+}
+
+/// Whether a grantee is a user or a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum GranteeKind {
+    User,
+    Group,
 }
 
 /// The role of one user on a document.

@@ -441,3 +441,11 @@ fn the_rotation_of_certificates_keeps_its_bytes() {
         [Rotation::Running(running), Rotation::Completed { started_at, completed_at: Time(8) }];
     assert_eq!(hex(&encode_part(&rows).unwrap()), format!("000701010102030105{pin}0105010708"));
 }
+
+#[test]
+fn roles_on_documents_keep_their_bytes_and_their_order() {
+    use crate::people::DocumentRole::{Commenter, Editor, Owner, Viewer};
+    let roles = [Viewer, Commenter, Editor, Owner];
+    assert!(roles.is_sorted());
+    assert_eq!(hex(&encode_part(&roles).unwrap()), "00030102");
+}

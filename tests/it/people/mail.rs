@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
+use tests::raw::Request;
 use tests::{Cluster, Options};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -41,6 +42,7 @@ async fn an_smtp_server_gets_the_mails_and_a_jwt_library_accepts_a_token() -> Re
     on_nodes(1, options, async |cluster| {
         verifies_a_token(cluster, &python).await.context("JWT")?;
         invites(cluster, &mut inbox).await.context("invitation")?;
+        shares(cluster, &mut inbox).await.context("shared document")?;
         resets(cluster, &mut inbox).await.context("reset")?;
         changes_an_address(cluster, &mut inbox).await.context("new address")?;
         limits_resets(cluster, &mut inbox).await.context("limit of resets")?;
@@ -116,6 +118,34 @@ async fn invites(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
     same("first use", confirm(cluster, token).await?, 200)?;
     same("second use", confirm(cluster, token).await?, 401)?;
     sign_in(cluster, 0, &email, NEW_PASSWORD).await?.ok(201).map(drop)
+}
+
+/// A surplus mail would fail the next step, which reads the same inbox.
+async fn shares(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {
+    const TITLE: &str = "<b>Lease</b> =0D=0ABcc: hidden@example.com";
+    let guest = Person::new(cluster, "viewer").await?;
+    let draft = json!({"text": "A draft.", "title": TITLE});
+    let id = text(&guest.admin(cluster, "POST /v1/documents", draft).await?.ok(201)?, "id")?;
+    let steps = [
+        ("new", Some("commenter"), 1),
+        ("new", Some("commenter"), 1),
+        ("unchanged", Some("commenter"), 0),
+        ("raised", Some("editor"), 0),
+        ("removed", None, 0),
+        ("returned", Some("editor"), 0),
+    ];
+    for (key, role, notified) in steps {
+        let grants = Vec::from_iter(role.map(|role| json!({"user": guest.email, "role": role})));
+        let body = json!({"restricted": true, "grants": grants, "notify": true});
+        let request = Request::new("PUT", &format!("/v1/documents/{id}/access"));
+        let request = request.bearer(&guest.home.key).header("Idempotency-Key", key);
+        let access = request.json(body.to_string()).send(&cluster.url(0)).await?.ok(200)?;
+        same(key, &access["notified"], &json!(notified))?;
+    }
+    let mail = inbox.next(&guest.email).await?;
+    let link = format!("https://skep.example/console/#/documents/{id}");
+    ensure!(mail.contains(TITLE) && mail.contains(&link), "{mail}");
+    Ok(())
 }
 
 async fn changes_an_address(cluster: &Cluster, inbox: &mut Inbox) -> Result<()> {

@@ -20,7 +20,7 @@ pub enum Command {
         name: String,
         #[command(flatten)]
         grantee: Grantee,
-        /// A viewer reads, an editor also changes, and an owner also deletes and shares
+        /// A viewer reads, a commenter suggests, an editor changes, an owner deletes and shares
         role: Role,
     },
     /// Take the role of a user or a group on a collection away

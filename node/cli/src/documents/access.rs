@@ -1,4 +1,4 @@
-//! `skep documents access`, `share`, `unshare`, `restrict` and `unrestrict`: the rights of users on a document.
+//! `skep documents access`, `people`, `share`, `unshare`, `restrict` and `unrestrict`: the rights of users on a document.
 
 use client::Client;
 use client::documents::AccessOf;
@@ -20,8 +20,18 @@ pub enum Command {
         id: String,
         #[command(flatten)]
         grantee: Grantee,
-        /// A viewer reads, an editor also changes, and an owner also deletes and shares
+        /// A viewer reads, a commenter suggests, an editor changes, an owner deletes and shares
         role: Role,
+        /// Mail a link to the user, unless it already has a role
+        #[arg(long, env = "SKEP_NOTIFY", conflicts_with = "group")]
+        notify: bool,
+    },
+    /// Find users and groups to share a document with
+    People {
+        /// The document
+        id: String,
+        /// Part of a name or a mail address
+        text: String,
     },
     /// Take the role of a user or a group on a document away
     Unshare {
@@ -46,7 +56,14 @@ pub enum Command {
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {
     let (id, action) = match command {
         Command::Access { id } => (id, Action::Show),
-        Command::Share { id, grantee, role } => (id, Action::Share(grantee, role)),
+        Command::People { id, text } => {
+            let found = client.document_people(&id, &text).await?.body.data;
+            return Ok(output.items(&found, &["kind", "name", "email", "display_name"])?);
+        }
+        Command::Share { id, grantee, role, notify: true } => {
+            (id, Action::ShareAndNotify(grantee, role))
+        }
+        Command::Share { id, grantee, role, notify: false } => (id, Action::Share(grantee, role)),
         Command::Unshare { id, grantee } => (id, Action::Unshare(grantee)),
         Command::Restrict { id } => (id, Action::Restrict),
         Command::Unrestrict { id } => (id, Action::Open),

@@ -42,6 +42,7 @@ pub(crate) mod refused;
 mod store;
 mod write;
 
+pub(crate) use access::SentMails;
 pub use access::{PutAccess, show_access};
 use fields::{Content, Patch, PutText, check_unconditional};
 pub use fields::{Create, NewText, check_title, metadata, new_id, text};

@@ -40,6 +40,7 @@ pub fn declaration() -> Declaration {
         .collection::<Vectors>(Export::Derived, Erase::WithDocument)
         .collection::<Verdicts>(Export::Derived, Erase::WithDocument)
         .collection::<Generations>(Export::Never, Erase::NoPersonalData)
+        .collection::<documents::SentMails>(Export::Never, Erase::NoPersonalData)
         .collection::<Receipt>(Export::Never, Erase::With(|it| Box::pin(receipts::sweep(it))))
         .collection::<conversations::Conversation>(
             Export::With(conversations::portable::kind()),

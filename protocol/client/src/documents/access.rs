@@ -1,8 +1,9 @@
 //! The access of a document or a collection: whether it is restricted, and the roles of users and groups on it.
 
 use serde::Serialize;
+use serde_json::json;
 
-use super::{DOCUMENTS, DocumentAccess, DocumentGroupGrant, DocumentRole, Reply, write};
+use super::{DOCUMENTS, DocumentAccess, DocumentGroupGrant, DocumentRole, Grantees, Reply, write};
 use crate::{Call, Client};
 
 /// The access that replaces the one of a document.
@@ -67,6 +68,23 @@ impl Client {
         if_version: Option<u64>,
     ) -> Reply<DocumentAccess> {
         self.json(write(of.call(Call::put).json(change)?, if_version)).await
+    }
+
+    /// Like [`Self::put_access`] for a document, and mails a link to each user who had no grant before.
+    pub async fn put_access_and_notify(
+        &self,
+        id: &str,
+        change: &AccessChange,
+        if_version: Option<u64>,
+    ) -> Reply<DocumentAccess> {
+        let mut body = json!(change);
+        body["notify"] = true.into();
+        self.json(write(AccessOf::Document(id).call(Call::put).json(&body)?, if_version)).await
+    }
+
+    /// Up to 20 users and groups whose name, display name or address contains a text. The caller must own the document.
+    pub async fn document_people(&self, id: &str, text: &str) -> Reply<Grantees> {
+        self.json(Call::get(DOCUMENTS).segment(id).segment("people").query("q", Some(text))).await
     }
 
     pub async fn document_access(&self, id: &str) -> Reply<DocumentAccess> {

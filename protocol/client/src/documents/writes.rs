@@ -139,6 +139,16 @@ impl Client {
         self.for_content(content).json(write(call, if_version)).await
     }
 
+    /// A page of the documents whose file or text has a SHA-256. It may be empty although `next_cursor` leads to more.
+    pub async fn documents_with_source(
+        &self,
+        sha256: &str,
+        cursor: Option<&str>,
+    ) -> Reply<List<StoredDocument>> {
+        let call = Call::get(DOCUMENTS).query("source_sha256", Some(sha256));
+        self.json(call.query("cursor", cursor)).await
+    }
+
     /// A page of documents without their texts. With a `title`, a page may be empty although `next_cursor` leads to
     /// more.
     pub async fn filter_documents(

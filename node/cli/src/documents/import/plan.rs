@@ -225,7 +225,8 @@ impl Plan {
             }
         };
         let role = stored.as_ref().and_then(|stored| stored.my_role);
-        let is_refused = status == Status::Changed && role == Some(DocumentRole::Viewer);
+        let is_refused = status == Status::Changed
+            && matches!(role, Some(DocumentRole::Viewer | DocumentRole::Commenter));
         let mut pending = None;
         if status != Status::Unchanged && !is_refused {
             let offset = self.spool.push(&read.content).map_err(spool_failure)?;

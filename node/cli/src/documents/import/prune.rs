@@ -46,10 +46,14 @@ pub(super) fn gone(plan: &mut Plan, is_missing: impl Fn(&str) -> bool) -> Vec<En
     };
     let gone = plan.others.by_external_id.extract_if(.., |id, _| is_gone(id));
     let mut gone: Vec<_> = gone.map(|(_, document)| Entry::of(document, Status::Deleted)).collect();
-    for entry in gone.iter_mut().filter(|entry| has_role(entry, DocumentRole::Viewer)) {
+    for entry in gone.iter_mut().filter(|entry| is_read_only(entry)) {
         entry.refuse(Refusal::Undeletable);
     }
     gone
+}
+
+fn is_read_only(entry: &Entry) -> bool {
+    has_role(entry, DocumentRole::Viewer) || has_role(entry, DocumentRole::Commenter)
 }
 
 fn has_role(entry: &Entry, role: DocumentRole) -> bool {

@@ -22,8 +22,14 @@ use super::granted::Granted;
 use super::store::{change_documents, first_result, stored_document};
 
 mod asked;
+mod mails;
+mod people;
+mod sent;
 
+use asked::PutDocumentAccess;
 pub use asked::{PutAccess, show_access};
+use mails::Notification;
+pub(crate) use sent::SentMails;
 
 const ACCESS: &str = "/v1/documents/{id}/access";
 
@@ -32,6 +38,7 @@ pub(super) fn operations() -> Operations {
     Operations::new()
         .with(handler!(get), Guards::READ.while_suspended())
         .with(handler!(put), Guards::WRITE.while_suspended())
+        .merge(people::operations())
 }
 
 /// Whether a document is restricted, and its grants
@@ -63,19 +70,21 @@ async fn put(
     Granted(caller): Granted<DOCUMENTS_WRITE>,
     path: Named,
     conditions: Conditions,
-    body: Json<PutAccess>,
+    body: Json<PutDocumentAccess>,
 ) -> HttpResult {
     let id = key(path)?;
     let tenant = caller.tenant;
     let write = caller.idempotent_write(body.digests);
-    let asked = body.value;
+    let PutDocumentAccess { asked, notifies } = body.value;
     // The viewpoint comes first, because it brings the protocol version of this node up to date.
     let viewpoint = caller.viewpoint(&app).await?;
-    app.check_protocol(ProtocolRange::PEOPLE)?;
+    app.check_protocol(if notifies { ProtocolRange::MARKUP } else { ProtocolRange::PEOPLE })?;
     // The right is checked before the users are looked up, so that only an owner learns whether one exists.
-    let (written, changed, access) = match changeable(&app, &viewpoint, id).await {
+    let before = changeable(&app, &viewpoint, id).await;
+    let (written, changed, access) = match &before {
         Ok(document) => {
-            let access = asked.resolve(&app, tenant, &document.access, document.collection).await?;
+            let access =
+                asked.resolve(&app, tenant, &document.access, document.collection.clone()).await?;
             let if_version = conditions.bind(async { Ok(Some(document.access.version())) }).await?;
             let Access { is_restricted, grants, groups, .. } = access.clone();
             let groups = asked.names_groups().then_some(groups);
@@ -86,13 +95,23 @@ async fn put(
         }
         // With the first request, an owner may have given up its own grant.
         Err(problem) => {
-            let first = app.replay_or(problem, tenant, &write).await?;
+            let first = app.replay_or(problem.clone(), tenant, &write).await?;
             let changed = first_result(&app, tenant, &first).await?;
             (first, changed, asked.resolve(&app, tenant, &Access::default(), None).await?)
         }
     };
     let version = changed.access_version.ok_or_else(|| internal(()))?;
-    let shown = DocumentAccess { version, ..show_access(&app, tenant, access).await? };
+    let idempotency_key = write.key.as_deref();
+    let mails =
+        Notification { app: &app, caller: &caller, id, access_version: version, idempotency_key };
+    let notified = match &before {
+        _ if !notifies => None,
+        Ok(before) if written.replayed.is_none() => {
+            Some(Box::pin(mails.send(before, &access)).await)
+        }
+        Ok(_) | Err(_) => Some(mails.count_sent().await?),
+    };
+    let shown = DocumentAccess { version, notified, ..show_access(&app, tenant, access).await? };
     Ok(tagged(written.respond(StatusCode::OK, &shown), version))
 }
 

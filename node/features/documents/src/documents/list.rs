@@ -6,6 +6,7 @@ use api::collections::CollectionSize;
 use api::documents::StoredDocument;
 use axum::Extension;
 use axum::response::IntoResponse as _;
+use protocol::Digest;
 use protocol::documents::search::{Listed, Lookup, Part, Scope};
 use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
@@ -27,7 +28,7 @@ use super::{ALL, stored_metadata};
 use crate::scopes;
 
 const COLLECTIONS: &str = "/v1/documents/collections";
-/// Pages of records that one page of a list looks through for a title.
+/// Pages of records that one page of a list looks through for a title or a hash.
 const PAGES_SCANNED_MAX: usize = 10;
 /// Most bytes of a document in a list, without its metadata and the names of its source.
 const ROW_BYTES_MAX: usize = 2 << 10;
@@ -38,6 +39,7 @@ pub(super) struct Listing {
     scope: Scope,
     title: Option<String>,
     external_id: Option<String>,
+    source_sha256: Option<String>,
     is_only_unread: bool,
     page: Page,
 }
@@ -50,10 +52,31 @@ impl FromQuery for Listing {
         let external_id = parameters.text("external_id");
         parameters
             .about("external_id", "Only the document with it, in `collection` or outside of any");
+        let source_sha256 = parameters.parsed("source_sha256", sha256);
+        parameters.about("source_sha256", "Only documents whose file or text has this SHA-256");
         let is_only_unread = parameters.flag("unread");
         parameters.about("unread", "Only documents whose file was read in part, or waits for OCR");
-        Some(Self { scope, title, external_id, is_only_unread, page: Page::read(parameters) })
+        Some(Self {
+            scope,
+            title,
+            external_id,
+            source_sha256,
+            is_only_unread,
+            page: Page::read(parameters),
+        })
     }
+}
+
+fn sha256(hex: &str) -> Result<String, &'static str> {
+    let hex = hex.to_ascii_lowercase();
+    Digest::parse(&hex).map(|_| hex).map_err(|_| "must be 64 hexadecimal digits")
+}
+
+/// Whether the text, the file that it comes from, or an earlier kept file has a hash.
+fn has_source(document: &Document, sha256: &str) -> bool {
+    document.text.sha256 == sha256
+        || document.reading.as_ref().is_some_and(|reading| reading.source.sha256 == sha256)
+        || document.file_with(sha256).is_some()
 }
 
 fn folded(title: &str) -> String {
@@ -64,7 +87,7 @@ fn folded(title: &str) -> String {
 #[utoipa::path(get, path = ALL, tag = "documents", operation_id = "documents_list",
     params(Query<Read<Listing>>),
     responses((status = 200, body = List<StoredDocument>,
-        description = "A page. A rare `title`, or `unread`, may fill it in part, or not at all: `next_cursor` goes on")))]
+        description = "A page. A rare `title`, `source_sha256` or `unread` may fill it in part, or not at all: `next_cursor` goes on")))]
 pub(super) async fn list(
     app: App,
     caller: Caller<DOCUMENTS_READ>,
@@ -130,8 +153,7 @@ impl Listing {
         let mut found = Found { documents: Vec::new(), last: after, served: None };
         for _ in 0..PAGES_SCANNED_MAX {
             let missing = self.page.limit - found.documents.len();
-            let limit =
-                if self.title.is_some() || self.is_only_unread { PAGE_LIMIT_MAX } else { missing };
+            let limit = if self.skips_rows() { PAGE_LIMIT_MAX } else { missing };
             let next = if self.needs_index() {
                 self.read_index(app, viewpoint, self.scope.clone(), found.last, limit).await?
             } else {
@@ -145,6 +167,10 @@ impl Listing {
             }
         }
         Ok(found)
+    }
+
+    fn skips_rows(&self) -> bool {
+        self.title.is_some() || self.source_sha256.is_some() || self.is_only_unread
     }
 
     fn needs_index(&self) -> bool {
@@ -215,6 +241,9 @@ impl Listing {
 
     fn matches(&self, document: &Document) -> bool {
         if self.is_only_unread && document.unread().is_empty() {
+            return false;
+        }
+        if self.source_sha256.as_ref().is_some_and(|hash| !has_source(document, hash)) {
             return false;
         }
         let Some(part) = &self.title else { return true };

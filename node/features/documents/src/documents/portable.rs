@@ -68,10 +68,11 @@ fn are_valid_files(files: &[KeptFile], version: u64) -> bool {
 }
 
 /// Checks the imported access of a document or a collection.
-pub fn check_access(
-    Access { grants, groups, changes, .. }: &Access,
-    import: &ImportContext<'_>,
-) -> Result<(), Problem> {
+pub fn check_access(access: &Access, import: &ImportContext<'_>) -> Result<(), Problem> {
+    let Access { grants, groups, changes, .. } = access;
+    if access.has_commenter() {
+        import.app.check_protocol(ProtocolRange::MARKUP)?;
+    }
     if !groups.is_empty() {
         import.app.check_protocol(ProtocolRange::TEAMS)?;
     }

@@ -173,7 +173,7 @@ async fn report(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Report>) -
     let is_limited = reader.is_some();
     if reader.is_some_and(|it| {
         it.reach.closes(collection.as_ref())
-            || it.reach.role_in(collection.as_ref()) == Some(DocumentRole::Viewer)
+            || it.reach.role_in(collection.as_ref()).is_some_and(|role| role < DocumentRole::Editor)
     }) {
         return Err(denied(Denial::Collection(DocumentRole::Editor)));
     }

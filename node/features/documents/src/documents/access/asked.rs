@@ -8,6 +8,7 @@ use protocol::documents::{
 use protocol::keys::Scope;
 use protocol::people::{UserGroup, UserGroupId};
 use protocol::records::{RecordId, RecordKey};
+use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::users::role_scopes;
 use web::boxed;
@@ -15,13 +16,14 @@ use web::error::Problem;
 use web::json::{FromShape, Object, request_schemas};
 use web::users::{self, Account};
 
-const ROLES: [(&str, DocumentRole); 3] = [
+const ROLES: [(&str, DocumentRole); 4] = [
     ("viewer", DocumentRole::Viewer),
+    ("commenter", DocumentRole::Commenter),
     ("editor", DocumentRole::Editor),
     ("owner", DocumentRole::Owner),
 ];
 
-/// Body of `PUT` for the access of a document or a collection.
+/// The access that a `PUT` asks for. For a collection, it is the whole body.
 #[derive(Debug)]
 pub struct PutAccess {
     is_restricted: bool,
@@ -29,7 +31,24 @@ pub struct PutAccess {
     groups: Option<Vec<(RecordKey, DocumentRole)>>,
 }
 
-request_schemas!(PutAccess = "PutDocumentAccess");
+/// Body of `PUT` for the access of a document.
+#[derive(Debug)]
+pub(super) struct PutDocumentAccess {
+    pub(super) asked: PutAccess,
+    pub(super) notifies: bool,
+}
+
+request_schemas!(PutAccess = "PutCollectionAccess", PutDocumentAccess = "PutDocumentAccess");
+
+impl FromShape for PutDocumentAccess {
+    fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
+        let asked = PutAccess::from_shape(object);
+        let notifies = object.optional("notify", |flag| {
+            flag.about("Mail a link to each user who had no grant before").boolean()
+        });
+        Some(Self { asked: asked?, notifies: notifies.unwrap_or_default() })
+    }
+}
 
 impl FromShape for PutAccess {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
@@ -63,6 +82,11 @@ impl PutAccess {
         self.groups.is_some()
     }
 
+    fn has_commenter(&self) -> bool {
+        self.grants.iter().any(|(_, role)| *role == DocumentRole::Commenter)
+            || self.groups.iter().flatten().any(|(_, role)| *role == DocumentRole::Commenter)
+    }
+
     /// The access that replaces `before`. 422 for a user or a group that does not exist or is named twice, and for a
     /// new grant that would have no effect, because the document is `within` a collection that is closed to its user.
     #[boxed]
@@ -73,6 +97,9 @@ impl PutAccess {
         before: &Access,
         within: Option<RecordKey>,
     ) -> Result<Access, Problem> {
+        if self.has_commenter() {
+            app.check_protocol(ProtocolRange::MARKUP)?;
+        }
         let outer = match within {
             Some(name) => app.find::<Policy>(tenant, name).await?.unwrap_or_default().0.access,
             None => Access::default(),
@@ -142,6 +169,7 @@ pub async fn show_access(
         grants: grants.collect(),
         groups,
         version: access.version(),
+        notified: None,
     })
 }
 
