@@ -52,7 +52,7 @@ impl FromQuery for Listing {
         let external_id = parameters.text("external_id");
         parameters
             .about("external_id", "Only the document with it, in `collection` or outside of any");
-        let source_sha256 = parameters.parsed("source_sha256", sha256);
+        let source_sha256 = parameters.parsed("source_sha256", sha256).map(|it| it.to_string());
         parameters.about("source_sha256", "Only documents whose file or text has this SHA-256");
         let is_only_unread = parameters.flag("unread");
         parameters.about("unread", "Only documents whose file was read in part, or waits for OCR");
@@ -67,9 +67,8 @@ impl FromQuery for Listing {
     }
 }
 
-fn sha256(hex: &str) -> Result<String, &'static str> {
-    let hex = hex.to_ascii_lowercase();
-    Digest::parse(&hex).map(|_| hex).map_err(|_| "must be 64 hexadecimal digits")
+fn sha256(hex: &str) -> Result<Digest, &'static str> {
+    Digest::parse(hex).map_err(|_| "must be 64 hexadecimal digits in lower case")
 }
 
 /// Whether the text, the file that it comes from, or an earlier kept file has a hash.
