@@ -2,14 +2,19 @@
 
 mod access;
 mod files;
+mod markup;
 mod rules;
 mod writes;
 
 pub use access::{AccessChange, AccessOf, NewAccess, NewGrant};
 pub use api::blocks::*;
 pub use api::documents::*;
+pub use api::markup::*;
 use api::records::DeletedRecord;
 pub use files::{Ocr, ReportedFile, WriteOptions};
+pub use markup::{
+    Anchor, Decisions, MarkupOptions, MarkupState, NewComment, NewRound, NewSuggestion,
+};
 pub use protocol::documents::Unit;
 pub use rules::{Choice, RedlineOptions, RuledChange, RuledPlace, RuledRedline, Target};
 use serde::Serialize;

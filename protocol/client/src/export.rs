@@ -31,6 +31,29 @@ pub struct Export {
     pub to: Option<u64>,
 }
 
+/// The comments that an export has. It never has an internal one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExportComments {
+    /// Also those of the kept files and of versions.
+    #[default]
+    All,
+    /// Only those of the markup.
+    Shared,
+    None,
+}
+
+/// The markup in an export. Only what differs from the defaults is sent, so older servers accept those.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct ExportOptions {
+    /// Leaves out the open suggestions, as an export with `to` always does.
+    pub without_suggestions: bool,
+    pub comments: ExportComments,
+    /// With [`ExportFormat::Original`], the file of the other side in this round.
+    pub round: Option<u32>,
+}
+
 /// An exported file.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -49,6 +72,21 @@ impl Client {
         id: &str,
         export: Export,
     ) -> Result<Answer<ExportedFile>, ClientError> {
+        self.export_document_with(id, export, ExportOptions::default()).await
+    }
+
+    /// Like [`Self::export_document`], with options.
+    pub async fn export_document_with(
+        &self,
+        id: &str,
+        export: Export,
+        options: ExportOptions,
+    ) -> Result<Answer<ExportedFile>, ClientError> {
+        let comments = match options.comments {
+            ExportComments::All => None,
+            ExportComments::Shared => Some("shared"),
+            ExportComments::None => Some("none"),
+        };
         let format = match export.format {
             ExportFormat::Docx => "docx",
             ExportFormat::Html => "html",
@@ -58,7 +96,8 @@ impl Client {
         let call = Call::get("/v1/documents").segment(id).segment("export");
         let call =
             call.query("format", Some(format)).query("from", export.from).query("to", export.to);
-        self.download(call).await
+        let call = call.query("suggestions", options.without_suggestions.then_some(false));
+        self.download(call.query("comments", comments).query("round", options.round)).await
     }
 
     pub(crate) async fn download(&self, call: Call) -> Result<Answer<ExportedFile>, ClientError> {
