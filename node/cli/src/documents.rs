@@ -6,6 +6,7 @@ mod diff;
 mod export;
 mod files;
 mod import;
+mod markup;
 mod put;
 mod releases;
 mod replace;
@@ -97,6 +98,8 @@ pub enum Command {
     },
     /// Save the changes between two versions as tracked changes for Word or as a page, Markdown, or the original file
     Export(export::Arguments),
+    #[command(flatten)]
+    Markup(markup::Command),
     #[command(flatten)]
     Files(files::Command),
     #[command(flatten)]
@@ -209,6 +212,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             output.items(&all, &["document_id", "start", "context"])?;
         }
         Command::Export(arguments) => export::run(&client, arguments, output).await?,
+        Command::Markup(command) => Box::pin(markup::run(command, &client, output)).await?,
         Command::Files(command) => Box::pin(files::run(command, &client, output)).await?,
         Command::Access(command) => Box::pin(access::run(command, &client, output)).await?,
         Command::Releases(command) => Box::pin(releases::run(command, &client, output)).await?,

@@ -4,10 +4,11 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use client::export::{Export, ExportFormat};
+use client::export::{Export, ExportComments, ExportFormat, ExportOptions};
 use client::{Client, ClientError};
 use serde_json::json;
 
+use super::calls::needing;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
@@ -32,6 +33,25 @@ pub struct Arguments {
     /// The new version [default: the current one]
     #[arg(long, env = "SKEP_TO_VERSION", value_name = "VERSION")]
     to: Option<u64>,
+    /// Leave out the open suggestions, as --to does
+    #[arg(long, env = "SKEP_NO_SUGGESTIONS")]
+    no_suggestions: bool,
+    /// The comments in the file; it never has an internal one
+    #[arg(long, env = "SKEP_COMMENTS", value_name = "WHICH", default_value = "all")]
+    comments: Comments,
+    /// Save the file that the other side sent in this round
+    #[arg(long, env = "SKEP_ROUND", value_name = "N", conflicts_with_all = ["from", "to"])]
+    round: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Comments {
+    /// Also those of the kept files and of versions
+    All,
+    /// Only the shared ones of `skep documents markup`
+    Shared,
+    /// No comments
+    None,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -48,9 +68,18 @@ enum Format {
 
 pub(super) async fn run(
     client: &Client,
-    Arguments { id, out, format, from, to }: Arguments,
+    Arguments { id, out, format, from, to, no_suggestions, comments, round }: Arguments,
     output: Output,
 ) -> Result<(), Failure> {
+    let mut options = ExportOptions::default();
+    options.without_suggestions = no_suggestions;
+    options.round = round;
+    options.comments = match comments {
+        Comments::All => ExportComments::All,
+        Comments::Shared => ExportComments::Shared,
+        Comments::None => ExportComments::None,
+    };
+    let format = format.or_else(|| round.map(|_| Format::Original));
     let format = match format.map_or_else(|| format_of(&out), Ok)? {
         Format::Docx => ExportFormat::Docx,
         Format::Html => ExportFormat::Html,
@@ -58,9 +87,9 @@ pub(super) async fn run(
         Format::Markdown => ExportFormat::Markdown,
     };
     let export = Export { format, from, to };
-    let file = match client.export_document(&id, export).await {
+    let file = match client.export_document_with(&id, export, options).await {
         Ok(file) => file.body,
-        Err(error) => return Err(Box::pin(failure(client, &id, export, error)).await),
+        Err(error) => return Err(Box::pin(failure(client, &id, export, round, error)).await),
     };
     if let Some(note) = &file.note {
         output.note(&format!("note: {note}"));
@@ -88,13 +117,21 @@ fn format_of(out: &Path) -> Result<Format, Failure> {
 }
 
 /// Every 404 of a node has the same body, so the command finds the reason in the document.
-async fn failure(client: &Client, id: &str, export: Export, error: ClientError) -> Failure {
+async fn failure(
+    client: &Client,
+    id: &str,
+    export: Export,
+    round: Option<u32>,
+    error: ClientError,
+) -> Failure {
     if error.code() != Some("not_found") {
-        return error.into();
+        return needing("suggestions and comments", error);
     }
     let Ok(document) = client.document_head(id).await else { return error.into() };
     let newest = document.version;
-    let why = if export.from.max(export.to) > Some(newest) {
+    let why = if let Some(round) = round {
+        format!("no file is kept for round {round}")
+    } else if export.from.max(export.to) > Some(newest) {
         format!("the newest version is {newest}")
     } else if export.format == ExportFormat::Original {
         format!("no file is kept for version {}", export.to.unwrap_or(newest))
