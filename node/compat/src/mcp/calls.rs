@@ -68,11 +68,30 @@ fn target(route: Route, arguments: &mut JsonObject) -> Result<Target, &'static s
             }
             Ok(Target { method: Method::GET, path })
         }
+        Route::GetMarkup => markup_target(arguments),
+        Route::PostToDocument(resource) => {
+            let id = document_id(arguments)?.ok_or("`id` is missing")?;
+            post(&format!("{DOCUMENTS}/{id}/{resource}"))
+        }
         Route::PutDocument => match document_id(arguments)? {
             Some(id) => Ok(Target { method: Method::PUT, path: format!("{DOCUMENTS}/{id}/text") }),
             None => post(DOCUMENTS),
         },
     }
+}
+
+fn markup_target(arguments: &mut JsonObject) -> Result<Target, &'static str> {
+    let id = document_id(arguments)?.ok_or("`id` is missing")?;
+    let state = match arguments.remove("state").filter(|state| !state.is_null()) {
+        None => "open",
+        Some(state) if state == "open" => "open",
+        Some(state) if state == "all" => "all",
+        Some(_) => return Err("`state` must be open or all"),
+    };
+    if !arguments.is_empty() {
+        return Err("this tool takes only `id` and `state`");
+    }
+    Ok(Target { method: Method::GET, path: format!("{DOCUMENTS}/{id}/markup?state={state}") })
 }
 
 /// Only a parsed id goes into a path, so that no argument can choose another route.
