@@ -97,6 +97,18 @@ async fn the_commands_of_the_guide_to_sites_print_what_it_shows() {
     .await;
 }
 
+#[tier::api]
+async fn the_commands_of_the_guide_to_contracts_print_what_it_shows() {
+    on_shared_nodes(async |cluster| {
+        let page = "node/docs/guides/contract.md";
+        if lacks_tools(page) {
+            return Ok(());
+        }
+        follow_on(cluster, &read(&root().join(page))).await
+    })
+    .await;
+}
+
 async fn follow_on(cluster: &Cluster, page: &str) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let http_port = cluster.url(0).rsplit(':').next().context("a port")?.parse()?;
