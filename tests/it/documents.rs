@@ -16,7 +16,7 @@ use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, s
 
 mod batches;
 mod commands;
-mod export;
+pub(crate) mod export;
 pub(crate) mod files;
 mod rules;
 

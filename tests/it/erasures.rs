@@ -105,6 +105,8 @@ impl Planted {
         let new = json!({"title": word, "file_id": upload.upload_urls[0].file_id});
         let create = keyed(0, "POST /v1/documents", new);
         let id = text(&create.send(&desk.cluster.url(0)).await?.ok(201)?, "id")?;
+        let comment = crate::markup::comment_at_start(word);
+        desk.send(&format!("POST /v1/documents/{id}/comments"), comment).await?.ok(200)?;
         // The result of this change is so long that it is kept in a blob.
         let metadata = json!({"metadata": {"note": format!("{word} ").repeat(300)}, "title": word});
         let turn = json!({"question": QUESTION, "conversation_id": "talk"});

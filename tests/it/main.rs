@@ -54,6 +54,7 @@ mod job_details;
 mod job_life;
 mod language_model;
 mod limits;
+mod markup;
 mod models;
 mod openapi;
 mod ops;

@@ -71,6 +71,7 @@ impl Home<'_> {
                 json!({"text": format!("The rent is due on day {version}."), "comment": "Moved"});
             self.send(&format!("PUT /v1/documents/{id}/text"), next).await?;
         }
+        crate::markup::fill(&client, &id).await?;
         let access = json!({"restricted": true, "grants": [{"user": "ann", "role": "viewer"}]});
         self.send(&format!("PUT /v1/documents/{id}/access"), access).await?;
         let flats = (0..DOCUMENTS).map(|flat| json!({"text": format!("Flat {flat} is cleaned.")}));
@@ -103,8 +104,14 @@ impl Home<'_> {
     /// The responses that must be the same after a move.
     async fn reads(&self, id: &str) -> Result<Vec<Value>> {
         let one = |tail: &str| format!("GET /v1/documents/{id}{tail}");
-        let tails =
-            ["?text=true", "/versions", "/diff?from=1&to=33", "/export?format=original", "/access"];
+        let tails = [
+            "?text=true",
+            "/versions",
+            "/diff?from=1&to=33",
+            "/export?format=original",
+            "/access",
+            "/export?format=original&round=1",
+        ];
         let lists = [
             "documents?limit=500",
             "documents?collection=leases&external_id=lease",
@@ -124,7 +131,7 @@ impl Home<'_> {
             reads.push(self.send(&line, Value::Null).await?);
         }
         let ann = self.token("ann").await?;
-        for line in [&one(""), "GET /v1/conversations/talk"] {
+        for line in [&one(""), &one("/markup"), "GET /v1/conversations/talk"] {
             reads.push(self.send_as(&ann, line, Value::Null).await?);
         }
         reads.push(self.send("POST /v1/search", json!({"query": "rent"})).await?["data"].take());

@@ -21,6 +21,7 @@ const ITEM_BYTES: usize = 96;
 pub const SMALL_BYTES: usize = 64;
 /// The route that takes the content of a file. Its target is signed.
 const PUT_FILE: &str = "PUT /signed/files/{id}";
+const DOCX: &[u8] = include_bytes!("../../node/docs/guides/contract/theirs.docx");
 
 /// The ids of what the tenant has, by the segment of a path before them, and other values for `$NAME`.
 pub type Ids = BTreeMap<&'static str, String>;
@@ -95,6 +96,10 @@ pub async fn fixtures(routes: &[Route<'_>], url: &str, key: &str, site: &str) ->
     create(PUT_FILE, &ids).await?;
     ids.insert("uploads", text(&upload, "/upload_urls/0/file_id")?);
     ids.insert("upload", text(&upload, "/job_id")?);
+    let docx = Request::post("/v1/uploads").json(r#"{"file_count": 1, "file_names": ["a.docx"]}"#);
+    let docx = docx.bearer(key).send(url).await?.json()?;
+    Request::new("PUT", &target(&docx)?).body(DOCX).send(url).await?.ok(200)?;
+    ids.insert("docx", text(&docx, "/upload_urls/0/file_id")?);
     // Other routes complete the first file, after which it takes no content.
     ids.insert("signed", target(&create("POST /v1/uploads", &ids).await?)?);
     Ok(ids)

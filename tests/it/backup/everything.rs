@@ -305,6 +305,7 @@ async fn fill_documents(cluster: &Cluster) -> Result<String> {
         documents.push(json!({"id": other, "changes": [change]}));
     }
     send(cluster, "POST /v1/documents/redline", json!({"documents": documents})).await?;
+    crate::markup::fill(&client, &id).await?;
     let restricted = json!({"text": "It is deleted.", "restricted": true});
     let deleted = text(&send(cluster, "POST /v1/documents", restricted).await?, "id")?;
     send(cluster, &format!("DELETE /v1/documents/{deleted}"), Value::Null).await?;

@@ -38,7 +38,7 @@ async fn tools_go_as_far_as_the_scopes_and_the_tenant() {
         let listed = send(cluster, 1, reader, "tools/list", json!({})).await?;
         let tools = listed["tools"].as_array().context("tools")?;
         let names: Vec<_> = tools.iter().filter_map(|tool| tool["name"].as_str()).collect();
-        same("tools", names, vec!["search", "ask", "get_document"])?;
+        same("tools", names, vec!["search", "ask", "get_document", "get_markup"])?;
         ensure!(!listed.to_string().contains("$ref"), "{listed}");
 
         let refused = tool(cluster, 1, reader, "put_document", json!({"text": "a"})).await?;

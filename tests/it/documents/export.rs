@@ -13,7 +13,7 @@ use crate::cli::Shell;
 use crate::stage::{call, on_shared_nodes, same, text};
 use crate::uploads::upload;
 
-const NUMBERING: &str = r#"<w:numbering><w:abstractNum w:abstractNumId="0"><w:lvl w:ilvl="0">
+pub(crate) const NUMBERING: &str = r#"<w:numbering><w:abstractNum w:abstractNumId="0"><w:lvl w:ilvl="0">
     <w:start w:val="1"/><w:lvlText w:val="%1."/></w:lvl></w:abstractNum>
     <w:num w:numId="1"><w:abstractNumId w:val="0"/></w:num></w:numbering>"#;
 
@@ -33,7 +33,7 @@ fn contract(clauses: &[&str]) -> Result<Vec<u8>> {
     Ok(zip.finish()?.into_inner())
 }
 
-fn entry(file: &[u8], name: &str) -> Result<String> {
+pub(crate) fn entry(file: &[u8], name: &str) -> Result<String> {
     let mut xml = String::new();
     zip::ZipArchive::new(Cursor::new(file))?.by_name(name)?.read_to_string(&mut xml)?;
     Ok(xml)

@@ -51,6 +51,9 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
         same("status", text(&shown, "status")?.as_str(), "completed")
     })
     .await?;
+    let docx = crate::uploads::samples::docx(&format!("<w:r><w:t>{WORD} again</w:t></w:r>"));
+    let upload =
+        crate::uploads::upload(&cluster.clients_of(key)?, &[("theirs.docx", docx)]).await?;
     let url = site.url(&format!("/{WORD}"));
     let provider = Provider::start().await?;
     let mut builder = Builder {
@@ -63,7 +66,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
             "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1",
         }),
         ids: Vec::new(),
-        additions: additions(&document, &provider),
+        additions: additions(&document, &upload.upload_urls[0].file_id, &provider),
         url,
         word: Some(WORD),
     };
@@ -108,7 +111,7 @@ fn has_body(operation: &Operation) -> bool {
     operation.described["requestBody"].is_object()
 }
 
-fn additions(document: &str, provider: &Provider) -> Value {
+fn additions(document: &str, docx: &str, provider: &Provider) -> Value {
     let change = json!({"target": {"text": WORD}, "replacement": format!("{WORD}.")});
     let documents = json!([{"id": WORD, "content": WORD}]);
     json!({
@@ -120,6 +123,10 @@ fn additions(document: &str, provider: &Provider) -> Value {
         "POST /redline/documents": {"text": WORD},
         "PUT /v1/documents/{id}/text": {"text": WORD},
         "POST /v1/documents/redline": {"documents": [{"id": document, "changes": [change]}]},
+        "POST /v1/documents/{id}/suggestions": {"suggestions": [{"target": {"text": WORD}, "replacement": format!("{WORD}!"), "comment": WORD}]},
+        "POST /v1/documents/{id}/comments": {"comments": [{"target": {"text": WORD}, "text": WORD}]},
+        "POST /v1/documents/{id}/decisions": {"resolve": [1]},
+        "POST /v1/documents/{id}/rounds": {"file_id": docx, "author": WORD},
         "PATCH /redline/documents/{id}": {"changes": [change]},
         "PUT /v1/identity-provider": {"issuer": provider.settings()["issuer"], "roles": {WORD: "viewer"}},
         "POST /v1/analyses/batch": {"type": "threat", "lines": [format!("sshd[1]: Failed password for {WORD} from 203.0.113.8 port 4000 ssh2")]},

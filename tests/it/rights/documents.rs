@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tests::raw::Request;
 
 use super::callers::{Caller, Grant, Holder, Tenant};
+use crate::markup::comment_at_start;
 use crate::openapi::Operation;
 use crate::stage::{same, text};
 
@@ -49,7 +50,7 @@ impl DocumentRight {
     pub(super) async fn check(self, tenant: &Tenant<'_>, operation: &Operation) -> Result<()> {
         let mut id = restricted(tenant, operation).await?;
         for caller in &tenant.callers {
-            let status = tenant.send(caller, request(tenant, operation, &id)?).await?.status;
+            let status = tenant.send(caller, request(tenant, operation, &id).await?).await?.status;
             let wanted = self.refusal(caller);
             if self == Self::Redline {
                 let stored = tenant.ask("GET", &format!("/v1/documents/{id}"), Value::Null).await?;
@@ -82,10 +83,15 @@ async fn restricted(tenant: &Tenant<'_>, operation: &Operation) -> Result<String
     };
     let id = text(&tenant.ask("POST", "/v1/documents", document).await?, "id")?;
     tenant.ask("PUT", &format!("/v1/documents/{id}/access"), access(tenant)).await?;
+    if operation.path.ends_with("/decisions") {
+        tenant
+            .ask("POST", &format!("/v1/documents/{id}/comments"), comment_at_start("Why?"))
+            .await?;
+    }
     Ok(id)
 }
 
-fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result<Request> {
+async fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result<Request> {
     let query = match operation.path.rsplit('/').next() {
         Some("search") => "?q=old",
         Some("export") => "?format=html",
@@ -98,6 +104,13 @@ fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result<Reque
         "documents_put_text" | "redline_append" => json!({"text": "new"}),
         "documents_update" => json!({"title": "new"}),
         "documents_restore" => json!({"version": 1}),
+        "documents_suggest" => json!({"suggestions": [{"range": range, "replacement": "new"}]}),
+        "documents_comment" => comment_at_start("Why?"),
+        "documents_decide" => json!({"resolve": [1]}),
+        "documents_receive" => {
+            let file = crate::uploads::samples::docx("<w:r><w:t>new</w:t></w:r>");
+            json!({"file_id": tenant.upload(file).await?})
+        }
         "documents_put_access" => access(tenant),
         "documents_redline" => {
             json!({"documents": [{"id": id, "changes": [{"range": range, "replacement": "new"}]}]})

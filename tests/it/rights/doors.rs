@@ -166,8 +166,11 @@ async fn outcomes<'a>(
     let mut of_tools = Vec::new();
     for (tool, id) in TOOLS {
         let route = routes.iter().find(|route| route.id() == id).context(id)?;
-        let arguments = route.input(&ids, SMALL_BYTES).json();
-        let params = json!({"name": tool, "arguments": arguments.unwrap_or_else(|| json!({"id": ids["documents"]}))});
+        let mut arguments = route.input(&ids, SMALL_BYTES).json().unwrap_or_default();
+        if route.path.contains("{id}") {
+            arguments["id"] = json!(ids["documents"]);
+        }
+        let params = json!({"name": tool, "arguments": arguments});
         let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
         let response = call(cluster, 0, &credential, "POST", "/mcp", Some(&message)).await?;
         let of_route = response.json()?["result"]["structuredContent"]["code"].take();

@@ -15,15 +15,18 @@ use crate::openapi::{Operation, all_operations};
 use crate::stage::{Account, account, call, on_shared_nodes, operator, same, text};
 
 /// The tools of MCP, each with its operation.
-pub(super) const TOOLS: [(&str, &str); 8] = [
+pub(super) const TOOLS: [(&str, &str); 11] = [
     ("anonymize", "scan_anonymize"),
     ("ask", "answers_create"),
+    ("comment", "documents_comment"),
     ("extract", "extract_content"),
     ("get_document", "documents_get"),
+    ("get_markup", "documents_markup"),
     ("put_document", "documents_create"),
     ("redline", "documents_redline"),
     ("scan", "scan_documents"),
     ("search", "search_passages"),
+    ("suggest", "documents_suggest"),
 ];
 
 /// The ids of operations by their headings.
@@ -74,6 +77,7 @@ async fn a_closed_feature_refuses_its_operations_at_every_door() {
     on_shared_nodes(async |cluster| {
         let operations = of_tenants(cluster).await?;
         let stated = stated();
+        let document = crate::documents::create(&cluster.clients()?, "a").await?;
         for (id, _) in operations.iter().filter(|(_, operation)| operation.method != "GET") {
             let mut listed = stated.iter().filter(|(_, ids)| ids.contains(id.as_str()));
             let is_stated = listed.any(|(it, _)| it.starts_with("closed") || *it == "stays open");
@@ -94,7 +98,11 @@ async fn a_closed_feature_refuses_its_operations_at_every_door() {
                 let name = text(tool, "name")?;
                 let known = TOOLS.iter().find(|(known, _)| *known == name);
                 let (_, id) = known.with_context(|| format!("{name} is not in TOOLS"))?;
-                let result = mcp(cluster, &home, "tools/call", json!({"name": name})).await?;
+                let mut params = json!({"name": name});
+                if operations[*id].path.contains("{id}") {
+                    params["arguments"] = json!({"id": document});
+                }
+                let result = mcp(cluster, &home, "tools/call", params).await?;
                 let is_refused = result["structuredContent"]["code"] == "plan_limit";
                 same(&format!("{name} without {feature}"), is_refused, closed.contains(id))?;
             }

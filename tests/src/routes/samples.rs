@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 pub const SAMPLE_PASSWORD: &str = "Seven herons wade at dusk";
 
 /// The resources that the tenant creates first: the name of its id, and the route.
-pub(super) const FIXTURES: [(&str, &str); 13] = [
+pub(super) const FIXTURES: [(&str, &str); 14] = [
     ("documents", "POST /v1/documents"),
+    ("comments", "POST /v1/documents/{id}/comments"),
     ("jobs", "POST /v1/jobs"),
     ("crawl", "POST /v1/crawls"),
     ("keys", "POST /v1/keys"),
@@ -53,6 +54,14 @@ pub(super) fn sample(route: &str) -> Option<Value> {
             json!({"issuer": "$site", "client_id": "skep…", "client_secret": "A secret…"})
         }
         "POST /v1/answers/{id}/feedback" => json!({"rating": "up", "comment": "Fine…"}),
+        "POST /v1/documents/{id}/suggestions" => {
+            json!({"suggestions": [{"range": range, "replacement": "The #…"}]})
+        }
+        "POST /v1/documents/{id}/comments" => {
+            json!({"comments": [{"range": range, "text": "Note #…"}]})
+        }
+        "POST /v1/documents/{id}/decisions" => json!({"resolve": [1]}),
+        "POST /v1/documents/{id}/rounds" => json!({"file_id": "$docx"}),
         "POST /v1/documents/{id}/restore" => json!({"version": 1}),
         "POST /v1/documents/redline" => json!({"documents": [{"id": "$documents",
             "changes": [{"range": range, "replacement": "The…"}]}]}),

@@ -24,6 +24,8 @@ pub(super) async fn add(
     let id = situation.document.trim_start_matches("/v1/documents/");
     ids.extend(["pipelines", "consumers", "conversations"].map(|kind| (kind, "web".to_owned())));
     ids.insert("documents", id.to_owned());
+    let comment = crate::markup::comment_at_start(super::SECRET);
+    situation.ask("POST", &format!("{}/comments", situation.document), comment).await?;
     situation.ask("PUT", "/v1/roles/web", json!({"scopes": ["scan"]})).await?;
     situation.ask("PUT", "/v1/events/consumers/web", json!({"seq": 0})).await?;
     let steps = json!({"steps": [{"name": "scan", "type": "scan"}]});
