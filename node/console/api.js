@@ -1,4 +1,5 @@
 // The API of skep: the session, calls with their retries, streams, and the cluster map over time.
+import { inPlainWords } from './plain.js';
 import { ROUTES } from './routes.js';
 import { signal } from './vendor.js';
 
@@ -18,7 +19,7 @@ const CURL_BODY_MAX = 4_000;
 /** An answer that is not a success, as `application/problem+json` describes it. */
 export class Problem extends Error {
   constructor(body) {
-    super(body.detail || body.title || 'the call failed');
+    super(isPlain() ? inPlainWords(body) : body.detail || body.title || 'the call failed');
     Object.assign(this, body);
   }
 }
@@ -249,6 +250,10 @@ export const can = (right) => Boolean(session.value?.rights.some((one) => one ==
 /** Whether the caller has this scope. Operators act for a tenant if they have the right, or else only read. */
 export const may = (scope) =>
   session.value?.operator ? scope.endsWith(':read') || can('tenants') : [scope, scope.replace('documents:', 'jobs:')].some((it) => session.value?.scopes.includes(it));
+
+const ADMINISTRATIVE_SCOPES = ['keys:read', 'keys:write', 'audit:read'];
+/** Whether the caller is a signed-in user without an administrative scope, who is shown no route, id, node or command. */
+export const isPlain = () => Boolean(session.value?.tokens) && !ADMINISTRATIVE_SCOPES.some(may);
 
 // Streams.
 

@@ -4,11 +4,10 @@ import {
   ROOT,
   addressOf,
   arrival,
-  call,
   calls,
-  choose,
   curl,
   isDown,
+  isPlain,
   lastCall,
   leave,
   lost,
@@ -22,7 +21,10 @@ import {
   waiting,
   watchCluster,
 } from './api.js';
+import { Palette, entryFor } from './palette.js';
 import { Copy, Pending, Wrong, ask, html, notice, open, some, tell } from './parts.js';
+import { inPlainWords } from './plain.js';
+import { askForSession, offerSession, takeTicket } from './tabs.js';
 import { render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /**
@@ -76,7 +78,10 @@ const CHORDS = {
 const BLOCKS = ['documents', 'analyses', 'usage'];
 /** Pages that show the cluster map as it changes. */
 const WATCHING = ['cluster', 'jobs'];
+const PLAIN_MENU = ['documents', 'search', 'account'];
 
+/** A role that reads no documents was made for its other pages, so it keeps them. */
+const isInMenu = ([name]) => !isPlain() || !may('documents:read') || PLAIN_MENU.includes(name);
 const pagesOf = (group) =>
   Object.entries(PAGES)
     .filter(([, page]) => {
@@ -99,6 +104,7 @@ function home() {
 // The theme. This file blocks the first paint, so that a chosen theme does not flash.
 
 const THEME = 'skep.theme';
+const THEMES = { light: 'Light theme', dark: 'Dark theme', '': 'Theme of the system' };
 function setTheme(theme) {
   if (theme) document.documentElement.dataset.theme = theme;
   else delete document.documentElement.dataset.theme;
@@ -118,7 +124,7 @@ const chooseTheme = (theme) => {
   } catch {
     /* it lasts until the page is closed */
   }
-  tell(theme ? `${theme === 'dark' ? 'Dark' : 'Light'} theme` : 'Theme of the system');
+  tell(THEMES[theme]);
 };
 
 // The router: `#/page/rest`.
@@ -128,6 +134,7 @@ const here = () => location.hash.replace(/^#\/?/u, '').split('/').map(decodeURIC
 addEventListener('hashchange', () => {
   if (signInByLink()) return;
   takeArrival();
+  takeTicket();
   calls.value = [];
   place.value = here();
   document.body.classList.remove('menu');
@@ -233,8 +240,8 @@ function Page({ name, rest }) {
 function Rail({ name }) {
   const { operator, tenant, user } = session.value;
   const links = (group) =>
-    pagesOf(group).filter(([, { minor }]) => !(operator && minor)).map(
-      ([key, { title }]) => html`<a href=${`#/${key}`} class=${BLOCKS.includes(key) ? 'apart' : undefined} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
+    pagesOf(group).filter(isInMenu).filter(([, { minor }]) => !(operator && minor)).map(
+      ([key, { title }]) => html`<a href=${`#/${key}`} class=${BLOCKS.includes(key) && !isPlain() ? 'apart' : undefined} aria-current=${key === name ? 'page' : undefined}>${title}</a>`,
     );
   useEffect(() => void document.querySelector('.rail [aria-current]')?.scrollIntoView({ block: 'nearest' }), [name]);
   const toggle = () => document.body.classList.toggle('menu');
@@ -243,7 +250,7 @@ function Rail({ name }) {
     <button type="button" class="menu-button" onClick=${toggle}>Menu</button>
     <nav aria-label="Pages">
       ${operator && html`<div><h2>Operator</h2>${links('operator')}</div>`}
-      <div><h2><span>Tenant</span>${
+      <div><h2>${!isPlain() && html`<span>Tenant</span>`}${
         operator
           ? html`<button type="button" aria-label=${`Tenant ${tenant?.name ?? 'none'}, choose another`} onClick=${() => openPalette('tenant ')}>${tenant?.name ?? 'none'}</button>`
           : html`<b>${tenant.name}</b>`
@@ -307,7 +314,7 @@ function Lost() {
   if (!isLong || !since) return null;
   const served = map.value?.nodes.find(({ id }) => id === map.value.reported_by);
   const others = othersOf(served);
-  return html`<div class="lost" role="alert"><p><b>${served?.id ?? 'The node of this page'} does not answer.</b>
+  return html`<div class="lost" role="alert"><p><b>${served?.id ?? (isPlain() ? 'skep' : 'The node of this page')} does not answer.</b>
     ${others.length ? ' The cluster goes on without it. So does this page, at another node:' : ' This page goes on when it is back.'}</p>
     <div class="row">${others.map((node) => html`<button type="button" class="button" onClick=${() => goOn(node)}>Go on at ${node.id}</button>`)}</div></div>`;
 }
@@ -332,7 +339,7 @@ function Frame() {
     start.value = {};
   };
   if (problem && !arrival.value && !session.value)
-    return html`<main id="main" class="failed"><${Wrong} problem=${problem} again=${() => begin(key)} />
+    return html`<main id="main" class="failed"><${Wrong} problem=${key?.startsWith('{') ? { message: inPlainWords(problem) } : problem} again=${() => begin(key)} />
       <button type="button" class="link" onClick=${forget}>Sign out</button></main>`;
   if (busy) return html`<main id="main"><${Pending} /></main>`;
   if (!session.value || arrival.value) return html`<main id="main" class="bare"><${Page} name="signin" /></main>`;
@@ -347,9 +354,9 @@ function Frame() {
   return html`<a class="skip" href="#main" onClick=${toMain}>Skip to the page</a>
     <${Rail} name=${name} />
     <main id="main" tabindex="-1">
-      <${Lost} />${waiting.value && html`<p class="warm" role="status">The API asks to wait. Attempt ${waiting.value.attempt + 1} follows.</p>`}
+      <${Lost} />${waiting.value && html`<p class="warm" role="status">${isPlain() ? 'skep is busy.' : 'The API asks to wait.'} Attempt ${waiting.value.attempt + 1} follows.</p>`}
       <${Page} key=${[name, ...rest, session.value.tenant?.id].join()} name=${name} rest=${rest} /></main>
-    <${Calls} />`;
+    ${!isPlain() && html`<${Calls} />`}`;
 }
 /** A popover, so that it is above a dialog too. */
 function Notice() {
@@ -362,86 +369,11 @@ function Notice() {
   return html`<div class="notice" popover="manual" role="status" ref=${box}>${text}</div>`;
 }
 
-// The palette: pages, tenants, jobs and themes by name.
-
 function openPalette(words) {
-  if (!document.querySelector('dialog[open]'))
-    open('Go to', (close) => html`<${Palette} words=${words} close=${close} />`, 'palette');
-}
-
-function Palette({ words: first, close }) {
-  const [words, setWords] = useState(first);
-  const [at, setAt] = useState(0);
-  const [more, setMore] = useState([]);
-  const list = useRef();
-  const goTo = (hash) => () => {
-    location.hash = hash;
-  };
-  useEffect(() => {
-    const tenants = session.value.operator
-      ? call('tenants', { query: { limit: 1000 } })
-      : Promise.resolve({ data: [] });
-    const jobs =
-      session.value.tenant && may('jobs:read')
-        ? call('jobs', { query: { limit: 20, order: 'desc' } })
-        : Promise.resolve({ data: [] });
-    tenants.then(
-      ({ data }) =>
-        setMore((old) => [
-          ...old,
-          ...data.map((one) => [
-            one.name,
-            'tenant',
-            () => {
-              choose(one);
-              tell(`Tenant pages show ${one.name}`);
-            },
-          ]),
-        ]),
-      () => {},
-    );
-    jobs.then(
-      ({ data }) =>
-        setMore((old) => [...old, ...data.map((one) => [one.id, `job, ${one.status}`, goTo(`#/jobs/${one.id}`)])]),
-      () => {},
-    );
-  }, []);
-  const pages = mine().map(([name, { title }]) => [title, 'page', goTo(`#/${name}`)]);
-  const themes = [
-    ['Light theme', 'light'],
-    ['Dark theme', 'dark'],
-    ['Theme of the system', ''],
-  ].map(([title, theme]) => [title, 'theme', () => chooseTheme(theme)]);
-  const wanted = words.toLowerCase().split(/\s+/u);
-  const found = [...pages, ...more, ...themes]
-    .filter(([text, kind]) => wanted.every((word) => `${text} ${kind}`.toLowerCase().includes(word)))
-    .slice(0, 50);
-  useEffect(() => list.current?.children[at]?.scrollIntoView({ block: 'nearest' }), [at]);
-  const take = (one) => {
-    close();
-    one?.[2]();
-  };
-  const press = (event) => {
-    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (step && found.length) {
-      event.preventDefault();
-      setAt((at + step + found.length) % found.length);
-    }
-    if (event.key === 'Enter') {
-      event.preventDefault();
-      take(found[at]);
-    }
-  };
-  return html`<input type="text" role="combobox" aria-expanded="true" aria-controls="found" aria-activedescendant=${`found-${at}`} autocomplete="off" autofocus
-      aria-label="Go to a page, a tenant or a job" placeholder="Go to a page, a tenant or a job" value=${words} onKeyDown=${press} onInput=${(event) => {
-        setWords(event.target.value);
-        setAt(0);
-      }} />
-    <ul role="listbox" id="found" aria-label="Found" ref=${list}>${found.map(
-      (one, i) => html`
-      <li role="option" id=${`found-${i}`} aria-selected=${String(i === at)} onClick=${() => take(one)}>
-        <span>${one[0]}</span><span>${one[1]}</span></li>`,
-    )}</ul>`;
+  if (document.querySelector('dialog[open]')) return;
+  const pages = mine().filter(isInMenu).map(([name, { title }]) => entryFor(title, 'page', name));
+  const themes = Object.entries(THEMES).map(([theme, text]) => ({ text, kind: 'theme', take: () => chooseTheme(theme) }));
+  open('Go to', (close) => html`<${Palette} words=${words} pages=${pages} themes=${themes} close=${close} />`, 'palette');
 }
 
 let chord = 0;
@@ -471,7 +403,7 @@ addEventListener('keydown', (event) => {
     chord = event.timeStamp;
     return;
   }
-  if (event.timeStamp - chord < 1_200 && PAGES[CHORDS[event.key]]) {
+  if (event.timeStamp - chord < 1_200 && PAGES[CHORDS[event.key]] && isInMenu([CHORDS[event.key]])) {
     location.hash = `#/${CHORDS[event.key]}`;
     document.activeElement.blur();
   }
@@ -484,5 +416,8 @@ document.body.replaceChildren(root, notices);
 render(html`<${Frame} />`, root);
 render(html`<${Notice} />`, notices);
 takeArrival();
-if (!signInByLink()) begin(storedKey());
+const ticket = takeTicket();
+if (ticket && !storedKey()) askForSession(ticket).then(begin);
+else if (!signInByLink()) begin(storedKey());
+for (const type of ['click', 'auxclick', 'contextmenu']) addEventListener(type, offerSession);
 watchCluster(() => (WATCHING.includes(place.value[0] || 'cluster') ? 1_000 : 5_000));

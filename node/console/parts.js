@@ -1,5 +1,5 @@
 // What every page is made with: elements, figures, states, dialogs, downloads, and the words for findings.
-import { Problem, ROOT, Unreachable } from './api.js';
+import { Problem, ROOT, Unreachable, isPlain } from './api.js';
 import { h as create, htm, render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /** Elements. `vars` are custom properties: the policy of the page forbids styles in attributes. */
@@ -9,6 +9,9 @@ const element = (tag, props, ...children) => {
   return create(tag, { ...rest, style: vars }, ...children);
 };
 export const html = htm.bind(element);
+
+/** The name of a document, or of the document of a hit. */
+export const titleOf = (one) => one.title || (isPlain() ? 'Untitled' : (one.document_id ?? one.id));
 
 // Figures.
 
@@ -206,7 +209,7 @@ export function useSettled(value) {
 /** The value of `useData`, or its state while there is none. */
 export const Loaded = ({ data: { value, problem, reload }, children }) => {
   if (value !== undefined)
-    return html`${problem && html`<p class="warm" role="status">These figures are old: ${problem.message}</p>`}${children(value)}`;
+    return html`${problem && html`<p class="warm" role="status">${isPlain() ? 'This may be out of date.' : 'These figures are old:'} ${problem.message}</p>`}${children(value)}`;
   return problem ? html`<${Wrong} problem=${problem} again=${reload} />` : html`<${Pending} />`;
 };
 
@@ -215,11 +218,11 @@ export const Pending = () => html`<div aria-busy="true" role="status"><span clas
 
 /** What went wrong, whether it was applied, and what to do. */
 export const Wrong = ({ problem, again }) => html`<div class="wrong" role="alert">
-  ${problem.title && problem.title !== problem.message && html`<h2>${problem.title}</h2>`}<p>${problem.message}</p>
-  ${problem.errors?.some(({ detail }) => !problem.message.includes(detail)) && html`<ul>${problem.errors.map(({ pointer, detail }) => html`<li>
+  ${!isPlain() && problem.title && problem.title !== problem.message && html`<h2>${problem.title}</h2>`}<p>${problem.message}</p>
+  ${!isPlain() && problem.errors?.some(({ detail }) => !problem.message.includes(detail)) && html`<ul>${problem.errors.map(({ pointer, detail }) => html`<li>
     <span class="id">${pointer}</span> ${detail}</li>`)}</ul>`}
   ${
-    problem.code &&
+    problem.code && !isPlain() &&
     html`<${Facts} rows=${[
       [
         'Code',
@@ -288,7 +291,7 @@ function Form({ title, body, act, done, grave, command, close }) {
   const [busy, setBusy] = useState(false);
   const [line, setLine] = useState('');
   const read = () => {
-    if (command) setLine(typeof command === 'string' ? command : command(new FormData(form.current)));
+    if (command && !isPlain()) setLine(typeof command === 'string' ? command : command(new FormData(form.current)));
   };
   useEffect(read, []);
   const submit = async (event) => {

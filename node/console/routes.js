@@ -17,6 +17,7 @@ export const ROUTES = {
   putDocumentText: 'PUT /v1/documents/{id}/text',
   exportDocument: 'GET /v1/documents/{id}/export',
   access: 'GET /v1/documents/{id}/access',
+  people: 'GET /v1/documents/{id}/people',
   putAccess: 'PUT /v1/documents/{id}/access',
   restoreDocument: 'POST /v1/documents/{id}/restore',
   redline: 'POST /v1/documents/redline',

@@ -1,7 +1,9 @@
 // The session of a user: its tokens and their refresh. Invariant: a refresh token is sent again only after a refusal or a
 // 503, because a second use ends the session. One tab refreshes, and hands the new tokens to the others that share the session.
-import { KEY, Problem, Unreachable, call, ended, may, pause, request, session, signOut, stored } from './api.js';
+import { KEY, Problem, Unreachable, call, ended, pause, request, session, signOut, stored } from './api.js';
 import { claim, release } from './spent.js';
+
+export { isPlain } from './api.js';
 
 /** @import { Row } from './lists.js' */
 /**
@@ -10,7 +12,6 @@ import { claim, release } from './spent.js';
  */
 /** @typedef {{ pair?: Pair, behind?: number, why?: string }} Message New tokens, a request for those after a turn, or the end. */
 
-const ADMINISTRATIVE_SCOPES = ['keys:read', 'keys:write', 'audit:read'];
 const ENDED = 'Your session has ended. Sign in again.';
 /** The share of an access token's life after which it is replaced. */
 const DUE = 0.8;
@@ -21,9 +22,6 @@ const CALL_MS = 20_000;
 /** Time that other tabs get to hand over tokens that they already have. */
 const HANDOVER_MS = 2_000;
 const POLL_MS = 100;
-
-/** Whether the caller is a signed-in user without an administrative scope, who is shown no route, id, node or command. */
-export const isPlain = () => Boolean(session.value?.tokens) && !ADMINISTRATIVE_SCOPES.some(may);
 
 /** The tokens of one session. */
 export class Tokens {

@@ -1,5 +1,5 @@
 // Sends a file to the node, whose reader later takes the text out of it.
-import { ROOT, call } from './api.js';
+import { Problem, ROOT, call, isPlain } from './api.js';
 
 /** An upload that cannot be deleted expires. @param {string} id */
 const discard = (id) => call('deleteUpload', { path: { id } }).catch(() => null);
@@ -11,9 +11,9 @@ export async function send(file) {
   try {
     // The page may connect only to its own node.
     const own = /\/(signed\/files\/.*)/u.exec(url);
-    if (!own) throw new Error('uploads go to an S3 bucket here; use the command line');
+    if (!own) throw new Error(isPlain() ? 'Files cannot be uploaded in the browser here. Ask an admin.' : 'uploads go to an S3 bucket here; use the command line');
     const answer = await fetch(new URL(own[1], ROOT), { method: 'PUT', headers, body: file });
-    if (!answer.ok) throw new Error((await answer.json()).detail);
+    if (!answer.ok) throw new Problem({ status: answer.status, ...(await answer.json().catch(() => ({}))) });
   } catch (error) {
     await discard(id);
     throw error;

@@ -174,6 +174,7 @@ test('a new tenant’s name stays text everywhere, and its key works', async () 
   await tab.context().close();
 
   const theirs = await open(`${cluster.nodes[1].http}/console/`);
+  await theirs.getByText('Use a key instead').click();
   await theirs.getByLabel('Key', { exact: true }).fill(key);
   await theirs.getByRole('button', { name: 'Sign in' }).click();
   await goTo(theirs, 'Playground');

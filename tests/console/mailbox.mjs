@@ -21,10 +21,10 @@ export async function mailbox() {
     }
   });
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');
-  const linkFor = (address) =>
+  const linkFor = (address, mark = 'token=') =>
     until(`a mail to ${address}`, () => {
-      const at = mails.findIndex((mail) => mail.includes(address) && mail.includes('token='));
-      return at >= 0 && /http\S+token=\S+/u.exec(mails.splice(at, 1)[0])[0];
+      const at = mails.findIndex((mail) => mail.includes(address) && mail.includes(mark));
+      return at >= 0 && new RegExp(`http\\S+${mark}\\S+`, 'u').exec(mails.splice(at, 1)[0])[0];
     });
   return { url: `smtp://127.0.0.1:${server.address().port}`, linkFor };
 }

@@ -1,5 +1,5 @@
 // The answer to a question: its text while it arrives, then the checked text with numbered citations, and its rating.
-import { call, follow, may } from '../api.js';
+import { call, follow, isPlain, may } from '../api.js';
 import { Bar, Choice, Pending, Wrong, attempt, html, tell } from '../parts.js';
 import { useEffect, useState } from '../vendor.js';
 import { Corrections, detailsOf, linkTo, placeOf } from './hits.js';
@@ -15,8 +15,8 @@ import { Corrections, detailsOf, linkTo, placeOf } from './hits.js';
 /** A fenced block of Markdown. The group is its code. */
 const CODE = /\n*^```[^`\n]*\n([^]*?)\n```$\n*/mu;
 
-/** @param {{ query: string, scope: object }} props */
-export function Answer({ query, scope }) {
+/** @param {{ query: string, scope: object, hasHits?: boolean }} props `hasHits` says that the passages of a search follow. */
+export function Answer({ query, scope, hasHits }) {
   const [{ draft, checked, problem }, setState] = useState({});
   useEffect(() => {
     const stop = new AbortController();
@@ -31,7 +31,7 @@ export function Answer({ query, scope }) {
     return () => stop.abort();
   }, []);
   if (problem) return html`<${Wrong} problem=${problem} />`;
-  if (checked) return html`<${Cited} ...${checked} />`;
+  if (checked) return html`<${Cited} ...${checked} ...${hasHits && { closest: [], corrections: [] }} />`;
   if (!draft) return html`<${Pending} />`;
   return html`<p class="reply quiet" dir="auto" aria-busy="true">${draft}</p><p class="small quiet">This text is not checked yet.</p>`;
 }
@@ -73,8 +73,8 @@ function Cited(checked) {
       <span>Confidence ${percent}. ${isWritten ? 'A language model wrote this.' : 'Quoted from the documents.'}</span></div>`}
     ${unsupported.map((claim) => html`<p class="warm">Not supported by the documents: <q>${claim}</q></p>`)}
     ${withheld > 0 && html`<p class="warm">Passages left out, whole or in part, because a scan marks them: ${withheld}.
-      ${may('jobs:read') && html` <a href="#/quarantine">Review the quarantine</a>`}</p>`}
-    ${fallback && html`<p class="small quiet">Answered without the model: ${fallback}</p>`}
+      ${may('jobs:read') && !isPlain() && html` <a href="#/quarantine">Review the quarantine</a>`}</p>`}
+    ${fallback && !isPlain() && html`<p class="small quiet">Answered without the model: ${fallback}</p>`}
     <${Sources} title="Citations" sources=${citations} numberOf=${numberOf} />
     <${Sources} title="Withheld sources" sources=${checked.withheld_sources} />
     <${Sources} title="Closest passages" sources=${checked.closest} />

@@ -1,6 +1,6 @@
 // The collections of documents: their names for a field, their sizes, and the dialog that moves a document.
 import { call } from '../api.js';
-import { Field, ask, bytes, html, some, useData } from '../parts.js';
+import { Field, ask, bytes, html, some, titleOf, useData } from '../parts.js';
 
 /** @import { Row } from '../lists.js' */
 
@@ -28,9 +28,9 @@ export const Sizes = ({ collections = [], chosen, pick }) => collections.length 
       <bdi>${one.name}</bdi> <span class="small quiet">${some(one.documents, 'document')}, ${bytes(one.bytes)}</span></button>`)}</div></details>`;
 
 /** @param {Row} stored @param {(collection: string | null) => Promise<void>} save */
-export const move = ({ id, title, collection }, save) =>
-  ask(`Move ${title || id}`, html`<${CollectionField} label="Collection (empty for none)" defaultValue=${collection ?? ''} />
-    <p class="quiet">The rules of the new collection then apply to the document, also its retention.</p>`, {
+export const move = (stored, save) =>
+  ask(`Move ${titleOf(stored)}`, html`<${CollectionField} label="Collection (empty for none)" defaultValue=${stored.collection ?? ''} />
+    <p class="quiet">The new collection may change who sees the document, and how long it is kept.</p>`, {
     act: 'Move',
     done: (/** @type {FormData} */ form) => save(String(form.get('collection')).trim() || null),
   });

@@ -1,6 +1,6 @@
 // Parts that searches, answers and the quarantine share: the address of a search, a source, and a passage with its marks.
 import { inUnits } from '../api.js';
-import { html } from '../parts.js';
+import { html, titleOf } from '../parts.js';
 import { locationOf } from './original.js';
 import { marked } from './text.js';
 
@@ -19,7 +19,7 @@ export function searchOf({ kind, query, collection, filter, facet, only }) {
 }
 
 /** @param {Row} source */
-export const linkTo = (source) => html`<a href=${placeOf(source)}><bdi>${source.title || source.document_id}</bdi></a>`;
+export const linkTo = (source) => html`<a href=${placeOf(source)}><bdi>${titleOf(source)}</bdi></a>`;
 
 /** @param {Row} source */
 export const detailsOf = (source) =>

@@ -1,11 +1,12 @@
 // The account of the user who is signed in: role, address, password, second factor and sessions.
-import { session } from '../api.js';
+import { isPlain, session } from '../api.js';
 import { useRoute, write } from '../lists.js';
 import { Facts, Field, Head, NewPassword, ask, html } from '../parts.js';
 import { Address, textOf } from '../people/common.js';
 import { Code, setUpFactor } from '../people/factor.js';
 import { fullNameOf } from '../people/names.js';
 import { Sessions } from '../people/sessions.js';
+import { exportData } from '../protection/export.js';
 
 /** @import { Row } from '../lists.js' */
 
@@ -15,9 +16,10 @@ export default function Account() {
   const offers = useRoute('signInOptions', { key: null }, 0);
   const hasPassword = own.value?.data.some((/** @type {Row} */ { method }) => method === 'password');
   return html`<${Head} title="Account" text=${fullNameOf(user)}>
+      <button type="button" class="button" onClick=${() => exportData(user.name)}>Export my data</button>
       ${hasPassword && offers.value?.mail && html`<button type="button" class="button" onClick=${changeAddress}>Change or verify address</button>`}
       ${hasPassword && html`<button type="button" class="button main" onClick=${changePassword}>Change password</button>`}<//>
-    <${Facts} rows=${[['Tenant', tenant.name], ['Role', user.role], ['Scopes', scopes.join(', ') || 'none']]} />
+    <${Facts} rows=${[['Organisation', tenant.name], ['Role', user.role], !isPlain() && ['Scopes', scopes.join(', ') || 'none']]} />
     ${hasPassword && html`<section class="part"><h2>Second factor</h2><p class="quiet">With one, signing in also needs a code of an authenticator app.</p>
       <p class="row pages"><button type="button" class="button" onClick=${replaceFactor}>Set up or replace</button>
         <button type="button" class="button" onClick=${removeFactor}>Remove</button></p></section>`}

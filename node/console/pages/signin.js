@@ -46,7 +46,7 @@ export default function SignIn() {
 }
 
 /** A form with its problem. `done` gets the form's data. @param {Row} props */
-function Form({ title, act, done, back, wrong: first = '', note, more, children }) {
+function Form({ title, act, done, back, wrong: first = '', note, more, below, children }) {
   const [wrong, setWrong] = useState(first);
   const [busy, setBusy] = useState(false);
   useEffect(() => document.querySelector('input')?.focus(), []);
@@ -60,7 +60,7 @@ function Form({ title, act, done, back, wrong: first = '', note, more, children 
   return html`<form onSubmit=${submit}><h1 tabindex="-1">skep</h1>${title && html`<h2>${title}</h2>`}${children}
     <p id="why" role="status" class=${`small ${wrong ? 'bad' : 'quiet'}`}>${wrong || note}</p>
     <div class="row"><button class="button main" disabled=${busy}>${act}</button>${more}
-      ${back && html`<button type="button" class="button" onClick=${() => back()}>Cancel</button>`}</div></form>`;
+      ${back && html`<button type="button" class="button" onClick=${() => back()}>Cancel</button>`}</div>${below}</form>`;
 }
 
 /** @param {Row} problem */
@@ -73,7 +73,9 @@ function inWords({ status, code, retry_after_ms: wait, errors, message }) {
 /** Gives a problem of this status other words. @type {(status: number, text: string) => (problem: Row) => Promise<never>} */
 const meaning = (status, text) => (problem) => Promise.reject(problem.status === status ? new Error(text) : problem);
 const Mail = (/** @type {object} */ props) => html`<${Address} autocomplete="username" ...${props} />`;
-const Tenant = (/** @type {object} */ props) => html`<${Field} label="Tenant (optional)" name="named" autocomplete="off" placeholder="Its domain or id" ...${props} />`;
+const Tenant = (/** @type {object} */ props) => html`<${Field} label="Organisation (optional)" name="named" autocomplete="off" placeholder="Its domain or id" ...${props} />`;
+const Key = () => html`<details open=${ended.value === NOT_VALID}><summary class="small quiet">Use a key instead</summary>
+  <${Field} label="Key" name="key" class="field id" type="password" autocomplete="off" placeholder="sk_live_… or sk_admin_…" aria-describedby="why" /></details>`;
 const Keep = () => html`<label class="row"><input type="checkbox" name="keep" /><span>Stay signed in on this browser</span></label>`;
 
 /** @param {object} body @param {boolean} keep */
@@ -85,7 +87,7 @@ async function signInAs(body, keep) {
 /** @param {View} props */
 function Start({ offers, note, email, tenant, go }) {
   const [tenants, setTenants] = useState([]);
-  const [asksTenant, setAsksTenant] = useState(Boolean(tenant));
+  const [asksTenant, setAsksTenant] = useState(false);
   const [asksCode, setAsksCode] = useState(false);
   useEffect(() => document.getElementById('code')?.focus(), [asksCode]);
   const startOver = () => {
@@ -98,8 +100,8 @@ function Start({ offers, note, email, tenant, go }) {
     const key = form.get('key').trim() || (!form.get('email') && KEY_FORM.test(password) && password);
     if (key && !KEY_FORM.test(key)) throw new Error('A key begins with sk_live_ or sk_admin_.');
     if (key) return signIn(key, form.has('keep')).catch(meaning(401, NOT_VALID));
-    if (!form.get('email') || !password) throw new Error('Enter your mail address and your password, or a key.');
-    const named = form.get('tenant') || form.get('named')?.trim() || undefined;
+    if (!form.get('email') || !password) throw new Error('Enter your mail address and your password.');
+    const named = form.get('tenant') || form.get('named')?.trim() || (form.get('email') === email ? tenant : undefined);
     const credentials = { email: form.get('email'), password, tenant: named, code: textOf(form, 'code') };
     return signInAs(credentials, form.has('keep')).catch((problem) => {
       if (problem.code === 'code_required') return setAsksCode(true);
@@ -113,18 +115,17 @@ function Start({ offers, note, email, tenant, go }) {
   };
   /** @type {(view: string) => (event: Row) => void} */
   const to = (view) => (event) => go({ view, email: event.target.form.elements.email.value });
+  const isDistinct = (/** @type {string} */ name) => name && tenants.filter((/** @type {Row} */ one) => one.name === name).length === 1;
   const more = html`<button type="button" class="button" onClick=${to('sso')}>Single sign-on</button>
     ${offers.signup && html`<button type="button" class="link" onClick=${to('signup')}>Sign up</button>`}`;
-  return html`<${Form} act="Sign in" done=${done} more=${more} wrong=${note ? '' : ended.value} note=${note}>
+  return html`<${Form} act="Sign in" done=${done} more=${more} below=${html`<${Key} />`} wrong=${note ? '' : ended.value} note=${note}>
     <${Mail} required=${false} defaultValue=${email} onInput=${startOver} />
     <${Field} label="Password" name="password" type="password" autocomplete="current-password" onInput=${startOver} />
-    ${tenants.length > 0 && html`<fieldset><legend>This password opens several tenants. Choose one.</legend>${tenants.map(
-      (/** @type {Row} */ { id, name }, /** @type {number} */ i) => html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="wrap"><bdi>${name}</bdi> <span class="id small quiet">${id}</span></span></label>`)}</fieldset>`}
-    ${asksTenant && html`<${Tenant} defaultValue=${tenant} />`}
+    ${tenants.length > 0 && html`<fieldset><legend>This password opens several organisations. Choose one.</legend>${tenants.map(
+      (/** @type {Row} */ { id, name }, /** @type {number} */ i) => html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="wrap"><bdi>${name}</bdi> ${!isDistinct(name) && html`<span class="id small quiet">${id}</span>`}</span></label>`)}</fieldset>`}
+    ${asksTenant && html`<${Tenant} />`}
     ${asksCode && html`<${Code} id="code" label="Code of your app, or a recovery code" />`}
     ${offers.mail && html`<button type="button" class="link" onClick=${to('reset')}>Forgot your password?</button>`}
-    <p class="or small quiet">or</p>
-    <${Field} label="Key" name="key" class="field id" type="password" autocomplete="off" placeholder="sk_live_… or sk_admin_…" aria-describedby="why" />
     <${Keep} /><//>`;
 }
 

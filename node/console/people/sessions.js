@@ -25,7 +25,7 @@ export function Sessions({ user }) {
 }
 
 /** @param {Row} one */
-const end = ({ id, current }) => ask('End this session?', html`<p>Every node rejects its tokens as soon as this is answered.</p>
+const end = ({ id, current }) => ask('End this session?', html`<p>Its browser or program is signed out at once.</p>
   ${current && html`<p class="warm">This is the session that you use now.</p>`}`, {
   act: 'End the session',
   grave: true,

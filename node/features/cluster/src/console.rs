@@ -57,6 +57,7 @@ static FILES: &[(&str, &[u8])] = files![
     "documents/collections.js",
     "documents/documents.css",
     "documents/hits.js",
+    "documents/intake.js",
     "documents/original.js",
     "documents/redline.js",
     "documents/releases.js",
@@ -99,6 +100,7 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/users.js",
     "pages/watches.js",
     "pages/webhooks.js",
+    "palette.js",
     "parts.js",
     "people/access.js",
     "people/agents.js",
@@ -111,13 +113,17 @@ static FILES: &[(&str, &[u8])] = files![
     "people/roles.js",
     "people/rules.js",
     "people/sessions.js",
+    "people/sharing.js",
     "people/user.js",
+    "plain.js",
     "problems.js",
     "protection/erasures.js",
+    "protection/export.js",
     "protection/retention.js",
     "routes.js",
     "session.js",
     "spent.js",
+    "tabs.js",
     "tenants/costs.js",
     "tenants/settings.js",
     "upload.js",
@@ -256,9 +262,9 @@ mod tests {
     use super::*;
 
     /// All files as they are in the binary, uncompressed.
-    const BYTES_MAX: usize = 600_000;
+    const BYTES_MAX: usize = 700_000;
     /// Files that an operator's first page loads. It is the largest first page.
-    const FIRST: [&str; 12] = [
+    const FIRST: [&str; 15] = [
         "api.js",
         "app.js",
         "console.css",
@@ -267,9 +273,12 @@ mod tests {
         "fonts/mono-400.woff2",
         "icon.svg",
         "pages/cluster.js",
+        "palette.js",
         "parts.js",
+        "plain.js",
         "problems.js",
         "routes.js",
+        "tabs.js",
         "vendor.js",
     ];
     /// The files of a first visit as they are sent.
