@@ -12,6 +12,7 @@ mod exchange;
 mod fields;
 mod formatted;
 mod html;
+mod incoming;
 mod inline;
 mod labels;
 mod markup;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::exchange::{Basis, Comments, Message, Part, Proposal, Receive, Received, Thread};
 pub use self::html::page;
+pub use self::incoming::{receive, settled_text, untracked};
 pub use self::redline::{Fate, Piece, Redline, Revision};
 use crate::error::ReadError;
 

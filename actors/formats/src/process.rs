@@ -1,6 +1,7 @@
 //! A parser process, as its parent sees it. Invariant: whatever a file does to the process, the caller gets an error
 //! with the cause within the time limit, and the next file gets a sound process.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, BufReader, Read as _};
 use std::ops::ControlFlow;
@@ -50,6 +51,12 @@ pub enum Request {
     Page { media_type: String, options: crate::page::Options },
     /// Ends with an [`Exported`](crate::export::Exported). The file is the original, or empty.
     Export(crate::export::Export),
+    /// Ends with a [`Received`](crate::export::Received). The body is our file, then theirs.
+    Receive(crate::export::Receive),
+    /// Ends with the text of a comparison in which only these changes are accepted.
+    Settle(BTreeSet<u32>),
+    /// Ends with each [`Part`](crate::export::Part) of this text that a file with tracked changes edits without a mark.
+    Untracked(String),
     /// Ends with the [`Recognition`] of a page, which counts from 1.
     Ocr { tesseract: Tesseract, page: u32 },
     /// Ends with a page as a [`Png`](crate::picture::Png), or with `None` if the file has no such page.
@@ -162,7 +169,10 @@ impl Parser {
         if matches!(request, Request::Page { .. }) {
             limits.cpu_s = PAGE_CPU_S;
         }
-        if matches!(request, Request::Export(_)) {
+        if matches!(
+            request,
+            Request::Export(_) | Request::Receive(_) | Request::Settle(_) | Request::Untracked(_)
+        ) {
             limits.cpu_s = EXPORT_CPU_S;
             limits.memory_mib = EXPORT_MEMORY_MIB;
         }

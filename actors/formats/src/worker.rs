@@ -61,6 +61,9 @@ fn answer(call: Call, bytes: Vec<u8>, out: &mut Out) -> io::Result<()> {
             finish(out, crate::extract(&bytes, &media_type, &options))
         }
         Request::Export(export) => finish(out, crate::export::docx(&bytes, export)),
+        Request::Receive(receive) => finish(out, crate::export::receive(&bytes, &receive)),
+        Request::Settle(accepted) => finish(out, crate::export::settled_text(&bytes, &accepted)),
+        Request::Untracked(text) => finish(out, crate::export::untracked(&text, &bytes)),
         Request::Ocr { tesseract, page } => finish(out, tesseract.recognize(&bytes, page)),
         Request::Picture { page } => finish(out, crate::picture::for_screen(&bytes, page)),
         Request::Documents(options) => {

@@ -124,6 +124,26 @@ impl Tree {
         parents
     }
 
+    /// The source with new names for some elements. Parsed again, all elements have the same indexes.
+    pub(crate) fn renamed(&self, name_of: &dyn Fn(Element<'_>) -> Option<&'static str>) -> String {
+        let mut names = Vec::new();
+        for element in self.top().descendants() {
+            let Some(name) = name_of(element) else { continue };
+            let old = element.full_name();
+            let start = self.nodes[element.index].start as usize;
+            let end = element.source().rfind(&format!("</{old}")).map(|at| start + at + 1);
+            names.extend(end.into_iter().chain([start]).map(|at| (at..at + old.len(), name)));
+        }
+        names.sort_by_key(|(old, _)| old.start);
+        let mut xml = String::new();
+        let mut done = 0;
+        for (old, name) in names {
+            xml.extend([self.xml.get(done..old.start).unwrap_or_default(), name]);
+            done = old.end;
+        }
+        xml + &self.xml[done..]
+    }
+
     /// The comments, processing instructions and DTD.
     pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
         self.nodes.iter().filter(|node| node.kind == Kind::Remark).map(|node| self.source(node))

@@ -1,5 +1,6 @@
 //! Redlines as DOCX files and as pages. `[-old-]` and `{+new+}` mark the changes in a text.
 
+mod incoming;
 mod random;
 
 use std::io::{Cursor, Read as _};
