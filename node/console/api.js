@@ -176,6 +176,8 @@ export const random = () =>
 // place there, as JSON.
 
 export const KEY = 'skep.key';
+/** Texts that the user has typed and not yet sent. */
+export const DRAFTS = 'skep.drafts';
 const TENANT = 'skep.tenant';
 export const stored = (work) => {
   try {
@@ -231,7 +233,7 @@ export const leave = async () => (session.value?.tokens ? session.value.tokens.e
 export function signOut(why = '') {
   session.value?.tokens?.close();
   for (const storage of ['sessionStorage', 'localStorage']) stored(() => globalThis[storage].removeItem(KEY));
-  stored(() => sessionStorage.removeItem(HISTORY));
+  for (const name of [HISTORY, DRAFTS]) stored(() => sessionStorage.removeItem(name));
   ended.value = why;
   session.value = null;
   calls.value = [];

@@ -2,8 +2,9 @@
 // text in UTF-16 units, so a change or a hit keeps its place in any of them.
 
 /** @typedef {{ start: number, end: number }} Span */
-/** @typedef {Span & { tag: 'ins' | 'del' | 'mark', place: number }} Mark `place` numbers the change or hit. */
-/** @typedef {{ range: Span, replacement: string }} Change */
+/** @typedef {{ thread?: number, kind?: string }} Label The suggestion or comment that a range belongs to. */
+/** @typedef {Span & Label & { tag: 'ins' | 'del' | 'mark', place: number }} Mark `place` numbers the change or hit. */
+/** @typedef {Label & { range: Span, replacement: string }} Change */
 /** @typedef {Span & { kind: string, level?: number, body_start?: number, page?: number, box?: number[] }} Stored A block of the API. */
 /** @typedef {(line: Span) => { stored: Stored, body: number } | undefined} BlockOfLine */
 /** @typedef {'blank' | 'text' | 'heading' | 'item' | 'quote' | 'row' | 'code' | 'caption' | 'rule' | 'syntax'} Kind */
@@ -50,12 +51,12 @@ export function merge(old, changes) {
   const marks = [];
   let text = '';
   let done = 0;
-  for (const [place, { range, replacement }] of changes.entries()) {
+  for (const [place, { range, replacement, thread, kind }] of changes.entries()) {
     text += old.slice(done, range.end);
     done = range.end;
     const at = text.length;
-    if (range.end > range.start) marks.push({ tag: 'del', start: at - (range.end - range.start), end: at, place });
-    if (replacement) marks.push({ tag: 'ins', start: at, end: at + replacement.length, place });
+    if (range.end > range.start) marks.push({ tag: 'del', start: at - (range.end - range.start), end: at, place, thread, kind });
+    if (replacement) marks.push({ tag: 'ins', start: at, end: at + replacement.length, place, thread, kind });
     text += replacement;
   }
   return { text: text + old.slice(done), marks };
@@ -138,9 +139,10 @@ export function blocksOf({ text, isMarkdown, blockOf }, part) {
   return blocks;
 }
 
-/** A line in no block: a blank one, syntax of Markdown, or one of a preview. @param {string} line @param {number} start @param {boolean} isMarkdown @returns {Partial<Block>} */
+/** A line in no block: a blank one, syntax of Markdown, or one of a preview or a suggestion. @param {string} line @param {number} start @param {boolean} isMarkdown @returns {Partial<Block>} */
 function lineBetween(line, start, isMarkdown) {
   if (!line.trim()) return { kind: 'blank' };
+  if (!isMarkdown && /\S\t/u.test(line)) return { kind: 'row', ...rowOf(line, start, false) };
   if (!isMarkdown || !/^ {0,3}(?:```|~~~)|^[|:=* -]+$/u.test(line)) return {};
   // Words after a fence stay in sight as the caption of the code.
   const caption = line.search(/[^`~|:=*\s-]/u);

@@ -3,8 +3,8 @@ import { Choice, html, n, some } from '../parts.js';
 import { useLayoutEffect, useMemo, useRef, useState } from '../vendor.js';
 import { blocksOf, inlinesOf, partsOf } from './blocks.js';
 
-/** @import { Block, BlockOfLine, Mark, Span } from './blocks.js' */
-/** @typedef {{ text: string, marks: Mark[], isMarkdown: boolean, blockOf: BlockOfLine }} Content */
+/** @import { Block, Label, Mark, Span } from './blocks.js' */
+/** @import { Content } from './content.js' */
 
 /** A change of these signs alone would be invisible in the formatted text. */
 const SIGNS = /^[\s|*_`#>~:=+-]+$/u;
@@ -22,8 +22,23 @@ export function marked(text, marks, { start, end }) {
   return [...nodes, text.slice(done, end)];
 }
 
-/** @param {Mark[]} marks @param {number} start @param {number} end */
+/** @template {Span} T @param {T[]} marks @param {number} start @param {number} end */
 const touching = (marks, start, end) => (start < end ? marks.filter((mark) => mark.start < end && mark.end > start) : []);
+
+/** A range of the text, cut at the edges of its marks and anchors. @param {Content} content @param {Span} span */
+function pieces({ text, marks, anchors }, { start, end }) {
+  if (start >= end) return [];
+  const own = [...touching(marks, start, end), ...touching(anchors, start, end)];
+  const edges = own.flatMap((one) => [one.start, one.end]).filter((at) => at > start && at < end);
+  const cuts = [...new Set([start, ...edges, end])].sort((a, b) => a - b);
+  return cuts.slice(1).map((to, i) => piece(text.slice(cuts[i], to), cuts[i], touching(own, cuts[i], to)));
+}
+
+/** Words with their offset, by which a selection finds its range. @param {string} words @param {number} at @param {(Label & Partial<Mark>)[]} labels */
+function piece(words, at, labels) {
+  const all = (/** @type {keyof Label} */ field) => labels.map((label) => label[field]).join(' ').trim() || undefined;
+  return html`<${labels[0]?.tag ?? 'span'} data-at=${at} data-place=${labels[0]?.place} data-threads=${all('thread')} class=${all('kind')}>${words}<//>`;
+}
 
 /** The signs of the format in a range, where a mark would be lost without them. @param {Content} content @param {number} start @param {number} end */
 const signs = ({ text, marks }, start, end) =>
@@ -31,22 +46,22 @@ const signs = ({ text, marks }, start, end) =>
     .filter((mark) => (mark.start >= start && mark.end <= end) || (mark.tag !== 'mark' && SIGNS.test(text.slice(mark.start, mark.end))))
     .map((mark) => {
       const own = text.slice(Math.max(start, mark.start), Math.min(end, mark.end));
-      return html`<${mark.tag} data-place=${mark.place}>${own.replaceAll('\n', '¶').replaceAll('\t', '→')}<//>`;
+      return piece(own.replaceAll('\n', '¶').replaceAll('\t', '→'), Math.max(start, mark.start), [mark]);
     });
 
 /** @param {Content} content @param {Span} span @returns {unknown[]} */
 function inline(content, span) {
-  const { text, marks, isMarkdown } = content;
+  const { text, isMarkdown } = content;
   let done = span.start;
   const inlines = inlinesOf(text, span).filter(({ tag }) => isMarkdown || tag === 's');
   const nodes = inlines.map(({ tag, sign, start, end }) => {
-    const before = marked(text, marks, { start: done, end: start });
+    const before = pieces(content, { start: done, end: start });
     const within = { start: start + sign, end: end - sign };
-    const inner = tag === 'code' ? marked(text, marks, within) : inline(content, within);
+    const inner = tag === 'code' ? pieces(content, within) : inline(content, within);
     done = end;
     return [before, signs(content, start, start + sign), html`<${tag}>${inner}<//>`, signs(content, end - sign, end)];
   });
-  return [nodes, marked(text, marks, { start: done, end: span.end })];
+  return [nodes, pieces(content, { start: done, end: span.end })];
 }
 
 /** The signs from an offset to the end of the line of a block. @param {Content} content @param {number} start @param {Block} block */
@@ -54,9 +69,9 @@ const ending = (content, start, { end }) => signs(content, start, end + (content
 
 /** @param {Content} content @param {Block} block @param {boolean} isFirstHeading */
 function blockOf(content, block, isFirstHeading) {
-  const { text, marks } = content;
+  const { text } = content;
   const { kind, start, body, end, level } = block;
-  if (kind === 'code') return html`<pre dir="ltr">${marked(text, marks, block)}</pre>`;
+  if (kind === 'code') return html`<pre dir="ltr">${pieces(content, block)}</pre>`;
   if (kind === 'blank' || kind === 'rule' || kind === 'syntax') {
     const changed = ending(content, start, block);
     return [kind === 'rule' && html`<hr />`, changed.length > 0 && html`<p>${changed}</p>`];
@@ -65,7 +80,7 @@ function blockOf(content, block, isFirstHeading) {
   if (kind === 'caption') return html`<div class="small quiet">${signs(content, start, body)}${words}</div>`;
   if (kind === 'item') {
     const isBullet = /^[*+-]$/u.test(text.slice(start, body).trim());
-    const label = isBullet ? ['•', signs(content, start, body)] : marked(text, marks, { start, end: body });
+    const label = isBullet ? ['•', signs(content, start, body)] : pieces(content, { start, end: body });
     return html`<li dir="auto" vars=${{ '--level': level }}><span class="label">${label}</span><span>${words}</span></li>`;
   }
   // Levels of headings must not be skipped, whatever the document does.
@@ -110,39 +125,54 @@ function formatted(content, part) {
   });
 }
 
+/** Scrolls to an offset unless it is well in sight. On a phone, forms cover the lower half. @param {HTMLElement} reader @param {number} offset */
+function scrollToOffset(reader, offset) {
+  const element = [...reader.querySelectorAll('[data-at]')].filter((one) => Number(one.getAttribute('data-at')) <= offset).at(-1);
+  if (!element?.firstChild) return;
+  const range = new Range();
+  range.selectNodeContents(element.firstChild);
+  range.setStart(element.firstChild, Math.min(range.endOffset - 1, offset - Number(element.getAttribute('data-at'))));
+  const { top } = range.getBoundingClientRect();
+  const lowest = matchMedia('(max-width: 900px)').matches ? 0.35 : 0.8;
+  if (top < innerHeight * 0.15 || top > innerHeight * lowest) scrollBy(0, top - innerHeight * 0.3);
+}
+
+/** The change and the offset that the reader is at. New steps begin at their first, and a new target is followed. @param {Content} content @param {Span} [target] */
+function usePosition({ marks, steps }, target) {
+  const at = (/** @type {number} */ place) => ({ place, offset: marks.find((mark) => mark.place === place)?.start ?? 0, scrolls: true });
+  const [position, setPosition] = useState(steps ? at(0) : { place: -1, offset: 0 });
+  useLayoutEffect(() => setPosition(steps ? at(0) : { place: -1, offset: position.offset }), [steps]);
+  useLayoutEffect(() => target && setPosition({ place: -1, offset: target.start, scrolls: true }), [target]);
+  return { position, setPosition, at };
+}
+
 /**
  * The text, with the steps between its changes and its parts. `children` stand first in its toolbar, and `pages` are another look.
- * @param {{ content: Content, pages?: unknown, children: unknown }} props
+ * @param {{ content: Content, pages?: unknown, active?: number, target?: Span, press: unknown, finder: unknown, overlay: unknown, children: unknown }} props
  */
-export function Text({ content, pages, children }) {
-  const { text, marks } = content;
+export function Text({ content, pages, active, target, press, finder, overlay, children }) {
+  const { text, marks, anchors, steps } = content;
   const reader = useRef();
   const [chosen, setLook] = useState('page');
   const look = chosen === 'page' && !pages ? 'formatted' : chosen;
-  const [moved, setMoved] = useState(null);
+  const { position, setPosition, at } = usePosition(content, target);
   /** @type {Span[]} */
   const parts = useMemo(() => partsOf(text), [text]);
-  const at = (/** @type {number} */ place) => {
-    const start = marks.find((mark) => mark.place === place)?.start ?? 0;
-    return { content, place, part: Math.max(0, parts.findIndex(({ end }) => end > start)) };
-  };
-  const position = moved?.content === content ? moved : at(0);
-  const part = parts[position.part];
+  const index = parts.filter(({ start }) => start <= position.offset).length - 1;
+  const part = parts[index];
   const nodes = useMemo(() => {
-    const own = touching(marks, part.start, part.end);
-    return look === 'plain' ? marked(text, own, part) : formatted({ ...content, marks: own }, part);
+    const own = { ...content, marks: touching(marks, part.start, part.end), anchors: touching(anchors, part.start, part.end) };
+    return look === 'plain' ? pieces(own, part) : formatted(own, part);
   }, [content, part, look]);
   useLayoutEffect(() => {
     for (const old of reader.current.querySelectorAll('.current')) old.classList.remove('current');
-    const current = reader.current.querySelectorAll(`[data-place="${position.place}"]`);
-    for (const element of current) element.classList.add('current');
-    const box = current[0]?.getBoundingClientRect();
-    if (box && (box.top < innerHeight * 0.15 || box.bottom > innerHeight * 0.85)) current[0].scrollIntoView({ block: 'center' });
-  }, [nodes, moved]);
-  const changes = marks[0]?.tag === 'mark' ? 0 : (marks.at(-1)?.place ?? -1) + 1;
-  const step = (/** @type {number} */ by) => () => setMoved(at((position.place + by + changes) % changes));
+    for (const element of reader.current.querySelectorAll(`[data-place="${position.place}"], [data-threads~="${active}"]`)) element.classList.add('current');
+  }, [nodes, position, active]);
+  useLayoutEffect(() => void (position.scrolls && scrollToOffset(reader.current, position.offset)), [position, look]);
+  const changes = Array.isArray(steps) ? steps.length : 0;
+  const step = (/** @type {number} */ by) => () => setPosition(at((position.place + by + changes) % changes));
   const turn = (/** @type {number} */ to) => {
-    setMoved({ content, place: -1, part: to });
+    setPosition({ place: -1, offset: parts[to].start });
     scrollTo(0, 0);
   };
   return html`<div class="row toolbar">${children}
@@ -150,13 +180,15 @@ export function Text({ content, pages, children }) {
         <button type="button" class="link" onClick=${step(position.place < 0 ? 0 : -1)}>Previous</button>
         <button type="button" class="link" onClick=${step(1)}>Next</button></span>`}
       <span class="push"><${Choice} label="Look of the text" options=${pages ? [['page', 'Page'], ...LOOKS] : LOOKS} value=${look} pick=${setLook} /></span>
-    ${look !== 'page' && parts.length > 1 && html`<label class="row parts"><span>Part ${n(position.part + 1)} of ${n(parts.length)}</span>
-      <input type="range" min="0" max=${parts.length - 1} value=${position.part}
-        onChange=${(/** @type {{ target: HTMLInputElement }} */ { target }) => turn(Number(target.value))} /></label>`}</div>
-    <article key=${`${look} ${part.start}`} class=${`reader ${content.isMarkdown ? 'markdown' : ''} ${look}`} aria-label="Text" ref=${reader}>
+      ${look !== 'page' && finder}
+    ${look !== 'page' && parts.length > 1 && html`<label class="row parts"><span>Part ${n(index + 1)} of ${n(parts.length)}</span>
+      <input type="range" min="0" max=${parts.length - 1} value=${index}
+        onChange=${(/** @type {{ target: HTMLInputElement }} */ { target }) => turn(Number(target.value))} /></label>`}</div>${overlay}
+    <article key=${`${look} ${part.start}`} class=${`reader ${content.isMarkdown ? 'markdown' : ''} ${look}`} aria-label="Text"
+      tabindex="-1" ref=${reader} onClick=${press}>
       ${look === 'page' ? pages : text ? nodes : html`<p class="quiet">This version has no text.</p>`}</article>
-    ${look !== 'page' && position.part + 1 < parts.length && html`<p class="pages">
-      <button type="button" class="button" onClick=${() => turn(position.part + 1)}>Read on in part ${n(position.part + 2)}</button></p>`}`;
+    ${look !== 'page' && index + 1 < parts.length && html`<p class="pages">
+      <button type="button" class="button" onClick=${() => turn(index + 1)}>Read on in part ${n(index + 2)}</button></p>`}`;
 }
 
 // The pages that import this file appear only after their styles have arrived.

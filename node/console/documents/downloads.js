@@ -1,0 +1,54 @@
+// The dialog that downloads a document, and says what each file gives away.
+import { request } from '../api.js';
+import { useRequest } from '../markup/forms.js';
+import { Select, ask, bytes, download, html, some, tell, when } from '../parts.js';
+import { useState } from '../vendor.js';
+
+/** @import { Review } from '../markup/review.js' */
+/** @import { Version, View } from './versions.js' */
+/** @typedef {{ review: Review, versions: Version[], view: View }} Props */
+
+/** @param {Props} props */
+export const openDownloads = (props) => ask(`Download version ${props.view.to}`, html`<${Downloads} ...${props} />`);
+
+/** The other side must see each edit since their last file as a tracked change. @param {Props} props */
+function baseOf({ review, versions, view: { from, to } }) {
+  const round = review.rounds.at(-1);
+  if (from < to || !round) return from;
+  return Math.min(to, versions.find(({ created_at: time }) => Date.parse(time) <= Date.parse(round.received_at))?.version ?? to);
+}
+
+/** @param {Props} props */
+function Downloads(props) {
+  const { review: { stored, pending, rounds }, versions, view: { to } } = props;
+  const { id, file } = stored;
+  const [from, setFrom] = useState(baseOf(props));
+  const [note, setNote] = useState(null);
+  const { run, alert } = useRequest();
+  const save = async (/** @type {object} */ query) => {
+    const { body: response, headers } = await request('exportDocument', { path: { id }, query, raw: true });
+    const name = decodeURIComponent(String(headers.get('content-disposition')).split("filename*=UTF-8''")[1]);
+    download(name, await response.blob(), undefined);
+    const isLost = /\.docx$/iu.test(file?.name ?? '') && Number(file?.version) <= from && headers.get('skep-formatting') === 'plain';
+    setNote(headers.get('skep-note') ?? (isLost && 'formatting of the original is lost'));
+    tell(`${name} is downloaded`);
+  };
+  const offer = (/** @type {string} */ label, /** @type {object} */ query, /** @type {string} */ about, tone = '') =>
+    html`<li><button type="button" class="button ${tone}" onClick=${() => run(() => save(query))}>${label}</button><span class="quiet">${about}</span></li>`;
+  const isCurrent = to === stored.version;
+  // Only an export without `to` has the suggestions and comments.
+  const tracked = { from, to: isCurrent ? undefined : to, comments: 'shared' };
+  const open = pending.filter(({ changes, state }) => changes && state === 'open').length;
+  const markup = `With ${open ? `${some(open, 'open suggestion')} and ` : ''}the comments for the other side. Internal comments stay here.`;
+  const earlier = versions.filter(({ version }) => version < to).map(({ version }) => [version, `Since version ${version}`]);
+  return html`${earlier.length > 0 && html`<${Select} label="Edits to show as tracked changes" options=${[[to, 'None'], ...earlier]} value=${from}
+      onChange=${(/** @type {{ target: HTMLSelectElement }} */ { target }) => setFrom(Number(target.value))} />`}
+    <ul class="downloads">${offer('Word file', { format: 'docx', ...tracked }, isCurrent ? markup : 'Without suggestions and comments.', 'main')}
+      ${offer('Clean copy', { format: 'docx', from: to, to, comments: 'none' }, 'The accepted text for Word, without changes and comments.')}
+      ${offer('HTML', { format: 'html', ...tracked }, 'The tracked changes as a web page.')}
+      ${offer('Markdown', { format: 'markdown', from: to, to }, 'The text with its headings and tables.')}
+      ${file && offer('Original', { format: 'original', to: file.version }, `The file of version ${file.version} (${bytes(file.bytes)}), with all that it contains.`)}
+      ${rounds.map(({ number, file_name: name, received_at: time }) =>
+        offer(`Their file ${number}`, { format: 'original', round: number }, `${name ?? 'A Word file'}, received ${when(time)}.`))}</ul>
+    ${alert}${note && html`<p class="remarks" role="status">Note on the download: ${note}</p>`}`;
+}
