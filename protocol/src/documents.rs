@@ -16,6 +16,7 @@ mod change;
 mod copies;
 mod event;
 mod lineage;
+pub mod markup;
 mod policy;
 mod reading;
 pub mod search;
@@ -75,6 +76,8 @@ pub struct Document {
     pub access: Access,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub releases: BTreeSet<Release>,
+#[serde(default, skip_serializing_if = "Option::is_none")]
+pub markup: Option<Box<markup::StoredMarkup>>,
 }
 
 /// A file as it was uploaded.
@@ -210,7 +213,7 @@ impl Collection for Document {
             .into_iter()
             .chain([self.text.blob])
             .chain(files)
-            .chain(self.blocks())
+            .chain(self.blocks()).chain(self.markup.iter().flat_map(|it| it.blobs()))
             .collect()
     }
 }

@@ -22,6 +22,7 @@ use tokio::task::JoinError;
 
 use crate::owner_request::OwnerError;
 
+mod markup;
 mod names;
 mod reading;
 mod versions;
@@ -47,6 +48,8 @@ pub(super) enum Failure {
     TooLarge { what: &'static str, limit: u64, got: u64 },
     #[error("the user lacks a right on the document")]
     Denied(Denial),
+#[error("{0}")]
+Unfit(String),
     #[error(transparent)]
     Blob(#[from] BlobError),
     #[error(transparent)]
@@ -63,6 +66,12 @@ pub(super) enum Failure {
     Panicked(#[from] JoinError),
 }
 
+impl Failure {
+    fn check(what: &'static str, limit: u64, got: u64) -> Result<(), Self> {
+        if got > limit { Err(Self::TooLarge { what, limit, got }) } else { Ok(()) }
+    }
+}
+
 /// The result of a [`Change`]. It is stored under the Idempotency-Key of the request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Changed {
@@ -75,6 +84,8 @@ pub struct Changed {
     /// The version of the access after [`Change::Share`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_version: Option<u64>,
+#[serde(default, skip_serializing_if = "Option::is_none")]
+pub markup: Option<api::markup::MarkupResult>,
 }
 
 impl Changed {
@@ -120,14 +131,8 @@ impl Decision {
             | Write::Meter(..)
             | Write::Deposit(_) => 0,
         });
-        match bytes.sum() {
-            ..=RECORD_BYTES_MAX => Ok(()),
-            got => {
-                let what = "bytes of the titles, ids and comments of one call";
-                Err(Failure::TooLarge { what, limit: RECORD_BYTES_MAX, got })
-            }
-        }
-    }
+Failure::check("bytes of the titles, ids and comments of one call", RECORD_BYTES_MAX, bytes.sum())
+}
 
     /// The pages that the decision gives to OCR. They are counted here, once, however often workers read them.
     pub(super) fn scanned_pages(&self) -> u64 {
@@ -190,7 +195,7 @@ pub(super) fn bytes_needed(
         }
         // Its result may be a blob.
         Change::Redline { is_dry_run: true, .. } => return Ok(Some(0)),
-        Change::Update { id, if_version, .. } => vec![(*id, *if_version)],
+        Change::Update { id, if_version, .. } | Change::Mark { id, if_version, .. } => vec![(*id, *if_version)],
         Change::Redline { documents, .. } => {
             let parsed = |one: &Redline| Some((DocumentId::parse(&one.id).ok()?, one.if_version));
             documents.iter().filter_map(parsed).collect()
@@ -199,12 +204,13 @@ pub(super) fn bytes_needed(
     let view = group.view();
     // The result of a batch may be a blob, even if it changes no document.
     let is_batch = matches!(change, Change::Redline { documents, .. } if documents.len() > 1);
-    let mut needed = is_batch.then(|| change.bytes());
+    let action = if matches!(change, Change::Mark { .. }) { Action::Comment } else { Action::Edit };
+let mut needed = is_batch.then(|| change.bytes());
     for (id, if_version) in changed {
         let Some(record) = view.records.get(tenant, &Document::record(id)) else { continue };
         let document: Document = record.value()?;
         if if_version.is_none_or(|version| version == document.version)
-            && document.check(user, Action::Edit).is_ok()
+            && document.check(user, action).is_ok()
         {
             let keeps_whole = (document.version + 1).is_multiple_of(WHOLE_TEXT_EVERY);
             let whole = if keeps_whole { document.text.blob.bytes } else { 0 };
@@ -287,18 +293,16 @@ impl Decider<'_> {
                 {
                     document.releases = &(&document.releases - &removed) | &added;
                     let got = document.releases.len() as u64;
-                    let limit = RELEASES_MAX as u64;
-                    if got > limit {
-                        return Err(Failure::TooLarge {
-                            what: "released sentences of a document",
-                            limit,
-                            got,
-                        });
-                    }
+Failure::check("released sentences of a document", RELEASES_MAX as u64, got)?;
                     decision.writes.push(Write::put(&document)?);
                 }
             }
-            // A change has one user.
+            Change::Mark { id, if_version, marking } => {
+ if let Some(document) = self.require(id, if_version, Action::Comment, &mut decision)? {
+   Box::pin(self.mark(document, marking, &mut decision)).await?;
+ }
+}
+// A change has one user.
             Change::ByUser(..) => {
                 return Err(OwnerError::Internal { group: self.group.id() }.into());
             }
@@ -423,14 +427,8 @@ impl Decider<'_> {
             searched += bytes * targets.count() as u64;
             found.push(document);
         }
-        for (what, limit, got) in [
-            ("bytes of all documents of a redline", REDLINE_BYTES_MAX, edited),
-            ("bytes of the documents times their targets", SEARCHED_BYTES_MAX, searched),
-        ] {
-            if got > limit {
-                return Err(Failure::TooLarge { what, limit, got });
-            }
-        }
+Failure::check("bytes of all documents of a redline", REDLINE_BYTES_MAX, edited)?;
+Failure::check("bytes of the documents times their targets", SEARCHED_BYTES_MAX, searched)?;
         Ok(found)
     }
 }

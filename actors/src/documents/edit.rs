@@ -148,7 +148,7 @@ fn replace_all(text: &str, changes: &[(Place, String)], unit: Unit) -> Result<Ed
 }
 
 /// The bytes that each change replaces. The text is read once for all ranges, and once for each distinct target.
-fn locate(text: &str, changes: &[(Place, String)], unit: Unit) -> Vec<Located> {
+pub(super) fn locate(text: &str, changes: &[(Place, String)], unit: Unit) -> Vec<Located> {
     let mut offsets = BTreeMap::new();
     let mut targets = BTreeMap::<Comparison, Vec<(usize, &Target)>>::new();
     for (number, (place, _)) in changes.iter().enumerate() {

@@ -235,7 +235,8 @@ fn text_sizes(group: &Group, tenant: TenantId, change: &Change) -> BTreeMap<Docu
         | Change::Delete { .. }
         | Change::Share { .. }
         | Change::Release { .. } => {}
-        Change::ByUser(_, change) => return text_sizes(group, tenant, change),
+        Change::Mark { id, .. } => sizes.extend(stored(*id).map(|bytes| (*id, bytes))),
+Change::ByUser(_, change) => return text_sizes(group, tenant, change),
         Change::Redline { documents, .. } => {
             for redline in documents {
                 let Ok(id) = DocumentId::parse(&redline.id) else { continue };

@@ -83,7 +83,7 @@ pub(crate) fn narrowed(texts: [&str; 2], hunk: Hunk, deadline: Instant) -> Vec<H
 }
 
 /// Whether a word ends between two texts. An amount such as `1,300.50` is one word.
-fn is_word_end(before: &str, after: &str) -> bool {
+pub(crate) fn is_word_end(before: &str, after: &str) -> bool {
     const SEPARATORS: [char; 2] = [',', '.'];
     let are_digits = |before: &str, after: &str| {
         before.ends_with(|sign: char| sign.is_ascii_digit())

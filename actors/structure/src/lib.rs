@@ -15,6 +15,7 @@ mod follow;
 mod infer;
 mod label;
 mod markdown;
+pub mod ranges;
 
 pub use label::{Label, is_caption};
 

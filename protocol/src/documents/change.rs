@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::markup::Marking;
 use super::{
     Denial, ExternalId, File, GroupGrant, Layout, Release, Remark, Scan, Trail, Unit, UserGrant,
 };
@@ -64,6 +65,8 @@ pub enum Change {
         added: BTreeSet<Release>,
         removed: BTreeSet<Release>,
     },
+/// Changes the suggestions and comments. Only accepting makes a version.
+Mark { id: DocumentId, if_version: Option<u64>, marking: Marking },
 }
 
 impl Change {
@@ -89,7 +92,7 @@ impl Change {
             | Self::Delete { .. }
             | Self::Share { .. }
             | Self::Release { .. } => 0,
-            Self::ByUser(_, change) => change.bytes(),
+            Self::ByUser(_, change) => change.bytes(), Self::Mark { marking, .. } => marking.bytes(),
             Self::Redline { documents, .. } => {
                 let changes = documents.iter().flat_map(|redline| &redline.changes);
                 changes.map(|(_, replacement)| replacement.len() as u64).sum()
@@ -105,7 +108,7 @@ impl Change {
             Place::Known(..) => true,
             Place::Range(_) | Place::End => false,
         };
-        let is_new = match self {
+        let is_new = match self { Self::Mark { .. } => return ProtocolRange::MARKUP,
             Self::Release { .. }
             | Self::Update { update: Update { destination: Some(_), .. }, .. } => {
                 return ProtocolRange::SCOPES;
@@ -313,4 +316,6 @@ pub enum NotProposed {
     DiskFull,
     /// With [`Denial::Hidden`], the external id or the id of a new document belongs to a hidden one.
     Denied(Denial),
+/// A change of the markup does not fit the document. The text is for the client.
+Unfit(String),
 }

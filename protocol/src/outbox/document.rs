@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::id::DocumentId;
 
 /// The types of these events, in the order of [`Happening`].
-pub const EVENT_TYPES: [&str; 4] =
-    ["document.created", "document.changed", "document.deleted", "redline.refused"];
+pub const EVENT_TYPES: [&str; 5] =
+    ["document.created", "document.changed", "document.deleted", "redline.refused", "document.marked"];
 
 /// The change of a document, or the refusal of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +15,8 @@ pub enum Happening {
     Changed,
     Deleted,
     Refused { reason: String },
+/// Its suggestions or comments have changed.
+Marked,
 }
 
 /// An event of one document.
@@ -33,12 +35,12 @@ impl DocumentEvent {
     /// The type in the API.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        let [created, changed, deleted, refused] = EVENT_TYPES;
+        let [created, changed, deleted, refused, marked] = EVENT_TYPES;
         match self.happening {
             Happening::Created => created,
             Happening::Changed => changed,
             Happening::Deleted => deleted,
-            Happening::Refused { .. } => refused,
+            Happening::Refused { .. } => refused, Happening::Marked => marked,
         }
     }
 

@@ -8,6 +8,7 @@ use protocol::documents::{
     Document, Layout, Origin, PendingScan, Reading, Scan, Source, Splice, TEXT_CHARS_MAX, Unit,
     Update,
 };
+use protocol::documents::markup::SignedSplice;
 use protocol::jobs::Blob;
 use protocol::records::Write;
 use raft::background::compute;
@@ -94,8 +95,7 @@ impl Decider<'_> {
         &self,
         document: &Document,
         text: &str,
-        undo: &[Splice],
-        layout: &mut Layout,
+        undo: &[SignedSplice], layout: &mut Layout,
     ) -> Result<(), Failure> {
         let Some(reading) =
             document.reading.as_ref().filter(|_| *layout == Layout::Followed && !undo.is_empty())
@@ -104,7 +104,7 @@ impl Decider<'_> {
         };
         let stored = stored_blocks(&self.blobs.of(self.tenant), Some(reading.blocks)).await?;
         let new = text.to_owned();
-        let undo = undo.to_vec();
+        let undo = Vec::from_iter(undo.iter().map(|it| it.splice.clone()));
         let follow = move || {
             let old = edit::apply(&new, &undo)?;
             Structure::decode(&stored?, &old)?
@@ -170,7 +170,7 @@ impl Decider<'_> {
 }
 
 /// The replacements that the splices undo, with their bytes in the old and in the new text.
-fn hunks(undo: &[Splice]) -> Vec<Hunk> {
+pub(super) fn hunks(undo: &[Splice]) -> Vec<Hunk> {
     let mut ends = [0, 0];
     let hunk = |splice: &Splice| {
         let start = ends[0] + splice.start - ends[1];

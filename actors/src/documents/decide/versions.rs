@@ -10,6 +10,7 @@ use protocol::documents::{
     NewDocument, Origin, Policy, Redline, Remark, Replaced, SourceUpload, Splice, Text,
     UPLOAD_KEPT_MS, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
+use protocol::documents::markup::SignedSplice;
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::records::{RecordKey, Write};
@@ -17,6 +18,7 @@ use raft::background::compute;
 use serde::Serialize;
 use serde_json::json;
 
+use super::markup::Precision;
 use super::{Decider, Failure};
 use crate::documents::LOCK_TIMEOUT;
 use crate::documents::edit::{self, Unfit};
@@ -125,7 +127,7 @@ impl Decider<'_> {
             files: Vec::new(),
             reading: None,
             written_at: None,
-            releases: Default::default(),
+            releases: Default::default(), markup: None,
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
         let mut writes = self.next_version(&mut document, None, origin, None)?;
@@ -187,7 +189,8 @@ impl Decider<'_> {
                 let bytes = text.len() + old.len();
                 let (undo, text) =
                     compute(bytes, move || (edit::difference(&text, &old), text)).await?;
-                self.set_text(&mut document, text, undo.as_slice(), origin, replaced).await?
+                self.follow_markup(&mut document, &text, undo.as_slice(), Precision::Rough).await?;
+self.set_text(&mut document, text, &unsigned(undo), origin, replaced).await?
             }
             (None, Some(text)) => {
                 self.replace_lost_text(&mut document, text, origin, replaced).await?
@@ -204,15 +207,19 @@ impl Decider<'_> {
         Ok(Written { document, status: WriteStatus::Changed, writes })
     }
 
-    /// The title and the metadata of a document, if its collection is under a legal hold.
-    async fn kept_by_hold(&self, document: &Document) -> Result<Option<Box<Replaced>>, Failure> {
+pub(super) fn is_held(&self, document: &Document) -> bool {
         let policy = document.collection.clone().map(Policy::record);
         let is_held = |id| {
             let view = self.group.view();
             let record = view.records.get(self.tenant, &id);
             record.is_some_and(|record| record.content.indexes.contains(&Policy::held()))
         };
-        if !policy.is_some_and(is_held) {
+        policy.is_some_and(is_held)
+}
+
+/// The title and the metadata of a document, if its collection is under a legal hold.
+async fn kept_by_hold(&self, document: &Document) -> Result<Option<Box<Replaced>>, Failure> {
+if !self.is_held(document) {
             return Ok(None);
         }
         let metadata = unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?;
@@ -274,7 +281,9 @@ impl Decider<'_> {
         let mut writes = Vec::new();
         if !is_same && !is_dry_run {
             let origin = Origin { remark: remark.clone(), ..Origin::default() };
-            writes = self.set_text(&mut document, edited.text, &edited.undo, origin, None).await?;
+            let precision = if base == Base::Original { Precision::Exact } else { Precision::Rough };
+self.follow_markup(&mut document, &edited.text, &edited.undo, precision).await?;
+writes = self.set_text(&mut document, edited.text, &unsigned(edited.undo), origin, None).await?;
         }
         let version = Some(document.version);
         Ok((RedlineResult { version, diff, ..result(status, edited.places) }, writes))
@@ -299,16 +308,16 @@ impl Decider<'_> {
         Ok(writes)
     }
 
-    async fn hold_text(&self, document: &Document) -> Result<Permit, Busy> {
-        self.memory.take(self.tenant, document.text.blob.bytes as usize, LOCK_TIMEOUT).await
+    pub(super) async fn hold_text(&self, document: &Document) -> Result<Permit, Busy> {
+        let marks = document.markup.as_ref().map_or(0, |it| it.marks.bytes);
+self.memory.take(self.tenant, (document.text.blob.bytes + marks) as usize, LOCK_TIMEOUT).await
     }
 
-    async fn set_text(
+    pub(super) async fn set_text(
         &self,
         document: &mut Document,
         text: String,
-        undo: &[Splice],
-        mut origin: Origin,
+        undo: &[SignedSplice], mut origin: Origin,
         replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         Box::pin(self.follow(document, &text, undo, &mut origin.layout)).await?;
@@ -364,7 +373,7 @@ impl Decider<'_> {
     }
 
     /// The write that lets an erasure find the upload from which a text was read.
-    fn note_upload(
+    pub(super) fn note_upload(
         &self,
         document: DocumentId,
         upload: Option<RecordKey>,
@@ -397,4 +406,8 @@ impl Decider<'_> {
     pub(super) fn grant(&self) -> Result<Grant, Failure> {
         self.grant.ok_or_else(|| OwnerError::Overloaded { group: self.group.id() }.into())
     }
+}
+
+fn unsigned(splices: impl IntoIterator<Item = Splice>) -> Vec<SignedSplice> {
+    splices.into_iter().map(|splice| SignedSplice { splice, by: None }).collect()
 }

@@ -1,0 +1,109 @@
+//! Adds the changes and comments of the other side's file. A file brings back what was sent in it, and that is not added
+//! again.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use protocol::documents::markup::{Comment, Markup, Message, Part, Round, Signature, Suggestion};
+use structure::ranges::Edits;
+
+use super::{fit, follow};
+
+/// Word keeps a date only to the minute.
+const MINUTE_BYTES: usize = "2026-01-31T12:00".len();
+
+/// `theirs` refers to `base`. Returns the ids of what is new.
+pub(in crate::documents) fn receive(markup: &mut Markup, text: &str, mut theirs: Markup, base: &str, by: &Signature) -> Vec<u32> {
+    fit(&mut theirs, base);
+    if base != text {
+        follow(&mut theirs, &Edits::between(base, text), text);
+    }
+    let first = markup.last_id + 1;
+    let number = markup.rounds.last().map_or(1, |last| last.number.saturating_add(1));
+    markup.rounds.extend(theirs.rounds.pop().map(|it| Round { number, date: by.date.clone(), ..it }));
+    let sign = |stated: &mut Signature| {
+        let date = if stated.date.is_empty() { &by.date } else { &stated.date }.clone();
+        *stated = Signature { name: stated.name.take(), date, is_from_file: true, ..by.clone() };
+    };
+    for mut new in theirs.suggestions {
+        sign(&mut new.by);
+        new.source.iter_mut().for_each(|source| source.round = number);
+        add_suggestion(markup, text, new);
+    }
+    let mut met = BTreeSet::new();
+    for mut new in theirs.comments {
+        new.messages.iter_mut().for_each(|message| sign(&mut message.by));
+        met.insert(add_comment(markup, Comment { round: Some(number), ..new }, &met));
+    }
+    (first..=markup.last_id).collect()
+}
+
+fn add_suggestion(markup: &mut Markup, text: &str, new: Suggestion) {
+    let is_same = |known: &&mut Suggestion| {
+        known.round() != new.round()
+            && known.is_open()
+            && known.parts.len() == new.parts.len()
+            && known.parts.iter().zip(&new.parts).all(|(one, other)| have_same_effect(text, [one, other]))
+    };
+    let Some(known) = markup.suggestions.iter_mut().find(is_same).filter(|_| new.is_open()) else {
+        let id = markup.next_id();
+        return markup.suggestions.push(Suggestion { id, ..new });
+    };
+    // A suggestion that they have accepted in Word is no secret edit.
+    let is_untracked = known.source.as_ref().is_some_and(|it| it.is_untracked);
+    known.parts = new.parts;
+    known.source = new.source;
+    known.source.iter_mut().for_each(|source| source.is_untracked = is_untracked);
+}
+
+fn have_same_effect(text: &str, parts: [&Part; 2]) -> bool {
+    let [one, other] = parts.map(|part| &part.anchor.range);
+    let both = one.start.min(other.start)..one.end.max(other.end);
+    let [one, other] = parts.map(|Part { anchor, replacement }| {
+        [&text[both.start..anchor.range.start], replacement, &text[anchor.range.end..both.end]]
+    });
+    one.into_iter().flat_map(str::bytes).eq(other.into_iter().flat_map(str::bytes))
+}
+
+/// Adds a comment, or its new replies to the thread that it repeats. Returns the id of that thread.
+fn add_comment(markup: &mut Markup, mut new: Comment, met: &BTreeSet<u32>) -> u32 {
+    let Markup { last_id, suggestions, comments, .. } = markup;
+    let mut numbered = |message: Message| {
+        *last_id += 1;
+        Message { id: *last_id, ..message }
+    };
+    let reasons = suggestions.iter_mut().map(|it| (it.id, it.range(), &mut it.messages));
+    let threads = comments.iter_mut().map(|it| (it.id, it.anchor.range.clone(), &mut it.messages));
+    let same = threads.chain(reasons).filter(|(id, range, known)| !met.contains(id) && repeats(&new, range, known));
+    let Some((id, _, known)) = same.min_by_key(|(_, range, _)| range.start.abs_diff(new.anchor.range.start)) else {
+        new.messages = new.messages.into_iter().map(numbered).collect();
+        let id = new.messages.first().map_or(0, |first| first.id);
+        comments.push(Comment { id, ..new });
+        return id;
+    };
+    for sent in known.iter().filter(|it| !it.is_internal) {
+        if let Some(at) = new.messages.iter().position(|it| have_same_words(it, sent)) {
+            new.messages.remove(at);
+        }
+    }
+    let has_news = !new.messages.is_empty();
+    known.extend(new.messages.into_iter().map(&mut numbered));
+    if let Some(comment) = comments.iter_mut().find(|it| it.id == id) {
+        // Nobody would see a reply in a resolved comment.
+        comment.is_resolved &= !has_news;
+    }
+    id
+}
+
+/// Names do not count, because firms remove them from files.
+fn repeats(new: &Comment, range: &Range<usize>, known: &[Message]) -> bool {
+    let firsts = new.messages.first().zip(known.iter().find(|it| !it.is_internal));
+    let touches = range.start <= new.anchor.range.end && new.anchor.range.start <= range.end;
+    firsts.is_some_and(|(one, other)| {
+        (touches || one.by.date.get(..MINUTE_BYTES) == other.by.date.get(..MINUTE_BYTES)) && have_same_words(one, other)
+    })
+}
+
+fn have_same_words(one: &Message, other: &Message) -> bool {
+    one.text.split_whitespace().eq(other.text.split_whitespace())
+}
