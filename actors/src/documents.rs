@@ -85,7 +85,8 @@ impl DocumentStore {
             Err(Failure::TooLarge { what, limit, got }) => {
                 NotProposed::TooLarge { what: what.to_owned(), limit, got }
             }
-            Err(Failure::Denied(denial)) => NotProposed::Denied(denial), Err(Failure::Unfit(detail)) => NotProposed::Unfit(detail),
+            Err(Failure::Denied(denial)) => NotProposed::Denied(denial),
+            Err(Failure::Unfit(detail)) => NotProposed::Unfit(detail),
             Err(Failure::Blob(error)) if error.is_full() => NotProposed::DiskFull,
             Err(Failure::Blob(BlobError::TooLarge { .. })) => return Err(OwnerError::TooLarge),
             Err(Failure::Owner(error)) => return Err(error),
@@ -292,7 +293,8 @@ fn document_records(change: &Change) -> BTreeSet<RecordId> {
         Change::Update { id, .. }
         | Change::Delete { id, .. }
         | Change::Share { id, .. }
-        | Change::Release { id, .. } | Change::Mark { id, .. } => {
+        | Change::Release { id, .. }
+        | Change::Mark { id, .. } => {
             vec![*id]
         }
         Change::ByUser(_, change) => return document_records(change),

@@ -76,8 +76,8 @@ pub struct Document {
     pub access: Access,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub releases: BTreeSet<Release>,
-#[serde(default, skip_serializing_if = "Option::is_none")]
-pub markup: Option<Box<markup::StoredMarkup>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub markup: Option<Box<markup::StoredMarkup>>,
 }
 
 /// A file as it was uploaded.
@@ -213,7 +213,8 @@ impl Collection for Document {
             .into_iter()
             .chain([self.text.blob])
             .chain(files)
-            .chain(self.blocks()).chain(self.markup.iter().flat_map(|it| it.blobs()))
+            .chain(self.blocks())
+            .chain(self.markup.iter().flat_map(|it| it.blobs()))
             .collect()
     }
 }

@@ -35,7 +35,7 @@ pub const FLAG_CHANGED: &str = "flag.changed";
 pub const OF_CREDENTIALS: [&str; 6] =
     ["user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted"];
 /// The events that a webhook can choose. All but the last are also in the feed.
-pub const EVENTS: [&str; 32] = [
+pub const EVENTS: [&str; 33] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -67,6 +67,7 @@ pub const EVENTS: [&str; 32] = [
     OF_CREDENTIALS[5],
     PLAN_CHANGED,
     FLAG_CHANGED,
+    EVENT_TYPES[4],
     AUDIT_RECORDED,
 ];
 /// The number of events in this list that are older than the feed.

@@ -48,8 +48,8 @@ pub(super) enum Failure {
     TooLarge { what: &'static str, limit: u64, got: u64 },
     #[error("the user lacks a right on the document")]
     Denied(Denial),
-#[error("{0}")]
-Unfit(String),
+    #[error("{0}")]
+    Unfit(String),
     #[error(transparent)]
     Blob(#[from] BlobError),
     #[error(transparent)]
@@ -84,8 +84,8 @@ pub struct Changed {
     /// The version of the access after [`Change::Share`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_version: Option<u64>,
-#[serde(default, skip_serializing_if = "Option::is_none")]
-pub markup: Option<api::markup::MarkupResult>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub markup: Option<api::markup::MarkupResult>,
 }
 
 impl Changed {
@@ -131,8 +131,12 @@ impl Decision {
             | Write::Meter(..)
             | Write::Deposit(_) => 0,
         });
-Failure::check("bytes of the titles, ids and comments of one call", RECORD_BYTES_MAX, bytes.sum())
-}
+        Failure::check(
+            "bytes of the titles, ids and comments of one call",
+            RECORD_BYTES_MAX,
+            bytes.sum(),
+        )
+    }
 
     /// The pages that the decision gives to OCR. They are counted here, once, however often workers read them.
     pub(super) fn scanned_pages(&self) -> u64 {
@@ -195,7 +199,9 @@ pub(super) fn bytes_needed(
         }
         // Its result may be a blob.
         Change::Redline { is_dry_run: true, .. } => return Ok(Some(0)),
-        Change::Update { id, if_version, .. } | Change::Mark { id, if_version, .. } => vec![(*id, *if_version)],
+        Change::Update { id, if_version, .. } | Change::Mark { id, if_version, .. } => {
+            vec![(*id, *if_version)]
+        }
         Change::Redline { documents, .. } => {
             let parsed = |one: &Redline| Some((DocumentId::parse(&one.id).ok()?, one.if_version));
             documents.iter().filter_map(parsed).collect()
@@ -205,7 +211,7 @@ pub(super) fn bytes_needed(
     // The result of a batch may be a blob, even if it changes no document.
     let is_batch = matches!(change, Change::Redline { documents, .. } if documents.len() > 1);
     let action = if matches!(change, Change::Mark { .. }) { Action::Comment } else { Action::Edit };
-let mut needed = is_batch.then(|| change.bytes());
+    let mut needed = is_batch.then(|| change.bytes());
     for (id, if_version) in changed {
         let Some(record) = view.records.get(tenant, &Document::record(id)) else { continue };
         let document: Document = record.value()?;
@@ -293,16 +299,18 @@ impl Decider<'_> {
                 {
                     document.releases = &(&document.releases - &removed) | &added;
                     let got = document.releases.len() as u64;
-Failure::check("released sentences of a document", RELEASES_MAX as u64, got)?;
+                    Failure::check("released sentences of a document", RELEASES_MAX as u64, got)?;
                     decision.writes.push(Write::put(&document)?);
                 }
             }
             Change::Mark { id, if_version, marking } => {
- if let Some(document) = self.require(id, if_version, Action::Comment, &mut decision)? {
-   Box::pin(self.mark(document, marking, &mut decision)).await?;
- }
-}
-// A change has one user.
+                if let Some(document) =
+                    self.require(id, if_version, Action::Comment, &mut decision)?
+                {
+                    Box::pin(self.mark(document, marking, &mut decision)).await?;
+                }
+            }
+            // A change has one user.
             Change::ByUser(..) => {
                 return Err(OwnerError::Internal { group: self.group.id() }.into());
             }
@@ -427,8 +435,8 @@ Failure::check("released sentences of a document", RELEASES_MAX as u64, got)?;
             searched += bytes * targets.count() as u64;
             found.push(document);
         }
-Failure::check("bytes of all documents of a redline", REDLINE_BYTES_MAX, edited)?;
-Failure::check("bytes of the documents times their targets", SEARCHED_BYTES_MAX, searched)?;
+        Failure::check("bytes of all documents of a redline", REDLINE_BYTES_MAX, edited)?;
+        Failure::check("bytes of the documents times their targets", SEARCHED_BYTES_MAX, searched)?;
         Ok(found)
     }
 }

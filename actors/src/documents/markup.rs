@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use protocol::documents::markup::{
-    Anchor, Comment, MARKUP_BYTES_MAX, Markup, Message, NewMark, Part, Participant, State, Suggestion, Verdict,
+    Anchor, Comment, MARKUP_BYTES_MAX, Markup, Message, NewMark, Part, Participant, State,
+    Suggestion, Verdict,
 };
 use protocol::documents::{Place, Unit};
 
@@ -41,7 +42,13 @@ pub enum Misfit {
 }
 
 /// Adds marks, and returns their ids.
-pub(super) fn add(markup: &mut Markup, text: &str, marks: Vec<NewMark>, unit: Unit, caller: &Participant) -> Result<Vec<u32>, Misfit> {
+pub(super) fn add(
+    markup: &mut Markup,
+    text: &str,
+    marks: Vec<NewMark>,
+    unit: Unit,
+    caller: &Participant,
+) -> Result<Vec<u32>, Misfit> {
     let located = locate(text, &marks, unit)?;
     let signed = |message: &Message, id| Message { id, by: caller.by.clone(), ..message.clone() };
     let mut ids = Vec::new();
@@ -55,7 +62,13 @@ pub(super) fn add(markup: &mut Markup, text: &str, marks: Vec<NewMark>, unit: Un
                     let messages = reason.iter().map(|it| signed(it, markup.next_id())).collect();
                     let parts = vec![Part { anchor, replacement: replacement.clone() }];
                     let by = caller.by.clone();
-                    markup.suggestions.push(Suggestion { id, parts, by, messages, ..Suggestion::default() });
+                    markup.suggestions.push(Suggestion {
+                        id,
+                        parts,
+                        by,
+                        messages,
+                        ..Suggestion::default()
+                    });
                 }
                 NewMark::Comment(_, message) => {
                     let messages = vec![signed(message, id)];
@@ -74,7 +87,9 @@ pub(super) fn add(markup: &mut Markup, text: &str, marks: Vec<NewMark>, unit: Un
 /// The ranges of each mark. A reply has one without a meaning.
 fn locate(text: &str, marks: &[NewMark], unit: Unit) -> Result<Vec<Vec<Range<usize>>>, Misfit> {
     let place = |mark: &NewMark| match mark {
-        NewMark::Suggestion { place, .. } | NewMark::Comment(place, _) => (place.clone(), String::new()),
+        NewMark::Suggestion { place, .. } | NewMark::Comment(place, _) => {
+            (place.clone(), String::new())
+        }
         NewMark::Reply(..) => (Place::End, String::new()),
     };
     let located = edit::locate(text, &Vec::from_iter(marks.iter().map(place)), unit);
@@ -108,7 +123,11 @@ fn in_words(reason: &str) -> &'static str {
 }
 
 /// The messages of the suggestion or the comment to which an id belongs.
-fn thread<'a>(markup: &'a mut Markup, id: u32, caller: &Participant) -> Option<&'a mut Vec<Message>> {
+fn thread<'a>(
+    markup: &'a mut Markup,
+    id: u32,
+    caller: &Participant,
+) -> Option<&'a mut Vec<Message>> {
     let comments = markup.comments.iter_mut().filter(|it| caller.sees_comment(it));
     let suggestions = markup.suggestions.iter_mut().map(|it| (it.id, &mut it.messages));
     let mut all = comments.map(|it| (it.id, &mut it.messages)).chain(suggestions);
@@ -124,7 +143,11 @@ pub(super) struct Decided {
     pub(super) accepted: BTreeSet<u32>,
 }
 
-pub(super) fn decide(markup: &mut Markup, verdicts: &BTreeMap<u32, Verdict>, caller: &Participant) -> Result<Decided, Misfit> {
+pub(super) fn decide(
+    markup: &mut Markup,
+    verdicts: &BTreeMap<u32, Verdict>,
+    caller: &Participant,
+) -> Result<Decided, Misfit> {
     let mut decided = Decided::default();
     for (&id, &verdict) in verdicts {
         let has_changed = match markup.suggestions.iter_mut().find(|it| it.id == id) {
@@ -138,20 +161,29 @@ pub(super) fn decide(markup: &mut Markup, verdicts: &BTreeMap<u32, Verdict>, cal
     Ok(decided)
 }
 
-fn decide_suggestion(suggestion: &mut Suggestion, verdict: Verdict, caller: &Participant) -> Result<bool, Misfit> {
-    let is_own = caller.has_made(&suggestion.by) && suggestion.state.decider().is_none_or(|by| caller.has_made(by));
+fn decide_suggestion(
+    suggestion: &mut Suggestion,
+    verdict: Verdict,
+    caller: &Participant,
+) -> Result<bool, Misfit> {
+    let is_own = caller.has_made(&suggestion.by)
+        && suggestion.state.decider().is_none_or(|by| caller.has_made(by));
     if !caller.may_edit && (verdict == Verdict::Accept || !is_own) {
         return Err(Misfit::Forbidden);
     }
     let refuse = |cause| Err(Misfit::Suggestion(suggestion.id, cause));
     suggestion.state = match (verdict, &suggestion.state) {
-        (Verdict::Resolve | Verdict::Delete, _) => return refuse("is no comment: accept or reject it"),
+        (Verdict::Resolve | Verdict::Delete, _) => {
+            return refuse("is no comment: accept or reject it");
+        }
         (Verdict::Accept, State::Accepted(_))
         | (Verdict::Reject, State::Rejected(_))
         | (Verdict::Reopen, State::Undecided) => return Ok(false),
         (_, State::Accepted(_)) => return refuse("is already accepted"),
         (Verdict::Accept, State::Rejected(_)) => return refuse("is rejected: reopen it first"),
-        (Verdict::Accept, _) if !suggestion.is_open() => return refuse("is outdated, because its words have changed"),
+        (Verdict::Accept, _) if !suggestion.is_open() => {
+            return refuse("is outdated, because its words have changed");
+        }
         (Verdict::Accept, _) => State::Accepted(caller.by.clone()),
         (Verdict::Reject, _) => State::Rejected(caller.by.clone()),
         (Verdict::Reopen, _) => State::Undecided,
@@ -159,7 +191,12 @@ fn decide_suggestion(suggestion: &mut Suggestion, verdict: Verdict, caller: &Par
     Ok(true)
 }
 
-fn decide_comment(markup: &mut Markup, id: u32, verdict: Verdict, caller: &Participant) -> Result<bool, Misfit> {
+fn decide_comment(
+    markup: &mut Markup,
+    id: u32,
+    verdict: Verdict,
+    caller: &Participant,
+) -> Result<bool, Misfit> {
     if matches!(verdict, Verdict::Accept | Verdict::Reject) {
         return Err(Misfit::Missing(id, "suggestion"));
     }

@@ -236,7 +236,7 @@ fn text_sizes(group: &Group, tenant: TenantId, change: &Change) -> BTreeMap<Docu
         | Change::Share { .. }
         | Change::Release { .. } => {}
         Change::Mark { id, .. } => sizes.extend(stored(*id).map(|bytes| (*id, bytes))),
-Change::ByUser(_, change) => return text_sizes(group, tenant, change),
+        Change::ByUser(_, change) => return text_sizes(group, tenant, change),
         Change::Redline { documents, .. } => {
             for redline in documents {
                 let Ok(id) = DocumentId::parse(&redline.id) else { continue };

@@ -65,8 +65,12 @@ pub enum Change {
         added: BTreeSet<Release>,
         removed: BTreeSet<Release>,
     },
-/// Changes the suggestions and comments. Only accepting makes a version.
-Mark { id: DocumentId, if_version: Option<u64>, marking: Marking },
+    /// Changes the suggestions and comments. Only accepting makes a version.
+    Mark {
+        id: DocumentId,
+        if_version: Option<u64>,
+        marking: Marking,
+    },
 }
 
 impl Change {
@@ -92,7 +96,8 @@ impl Change {
             | Self::Delete { .. }
             | Self::Share { .. }
             | Self::Release { .. } => 0,
-            Self::ByUser(_, change) => change.bytes(), Self::Mark { marking, .. } => marking.bytes(),
+            Self::ByUser(_, change) => change.bytes(),
+            Self::Mark { marking, .. } => marking.bytes(),
             Self::Redline { documents, .. } => {
                 let changes = documents.iter().flat_map(|redline| &redline.changes);
                 changes.map(|(_, replacement)| replacement.len() as u64).sum()
@@ -108,7 +113,8 @@ impl Change {
             Place::Known(..) => true,
             Place::Range(_) | Place::End => false,
         };
-        let is_new = match self { Self::Mark { .. } => return ProtocolRange::MARKUP,
+        let is_new = match self {
+            Self::Mark { .. } => return ProtocolRange::MARKUP,
             Self::Release { .. }
             | Self::Update { update: Update { destination: Some(_), .. }, .. } => {
                 return ProtocolRange::SCOPES;
@@ -316,6 +322,6 @@ pub enum NotProposed {
     DiskFull,
     /// With [`Denial::Hidden`], the external id or the id of a new document belongs to a hidden one.
     Denied(Denial),
-/// A change of the markup does not fit the document. The text is for the client.
-Unfit(String),
+    /// A change of the markup does not fit the document. The text is for the client.
+    Unfit(String),
 }

@@ -195,7 +195,9 @@ pub struct Participant {
 impl Participant {
     #[must_use]
     pub fn has_made(&self, by: &Signature) -> bool {
-        !by.is_from_file && by.user == self.by.user && (by.user.is_some() || by.actor == self.by.actor)
+        !by.is_from_file
+            && by.user == self.by.user
+            && (by.user.is_some() || by.actor == self.by.actor)
     }
 
     /// A viewer or a commenter may belong to the other side.
@@ -239,6 +241,12 @@ pub struct SignedSplice {
     pub by: Option<Signature>,
 }
 
+impl From<Splice> for SignedSplice {
+    fn from(splice: Splice) -> Self {
+        Self { splice, by: None }
+    }
+}
+
 /// A change of the markup: all of it or none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Marking {
@@ -273,7 +281,9 @@ impl NewMark {
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Suggestion { replacement, reason, .. } => replacement.len() + reason.as_ref().map_or(0, |it| it.text.len()),
+            Self::Suggestion { replacement, reason, .. } => {
+                replacement.len() + reason.as_ref().map_or(0, |it| it.text.len())
+            }
             Self::Comment(_, message) | Self::Reply(_, message) => message.text.len(),
         }
     }
@@ -311,6 +321,8 @@ pub struct NewRound {
     pub upload: Option<crate::records::RecordKey>,
     /// The text to which `markup` refers.
     pub base: String,
+    /// The caller has named its version, so a known file is compared again if that is another one.
+    pub is_base_chosen: bool,
     /// It has one round, and no ids yet.
     pub markup: Markup,
 }

@@ -5,8 +5,13 @@ use serde::{Deserialize, Serialize};
 use crate::id::DocumentId;
 
 /// The types of these events, in the order of [`Happening`].
-pub const EVENT_TYPES: [&str; 5] =
-    ["document.created", "document.changed", "document.deleted", "redline.refused", "document.marked"];
+pub const EVENT_TYPES: [&str; 5] = [
+    "document.created",
+    "document.changed",
+    "document.deleted",
+    "redline.refused",
+    "document.marked",
+];
 
 /// The change of a document, or the refusal of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,9 +19,11 @@ pub enum Happening {
     Created,
     Changed,
     Deleted,
-    Refused { reason: String },
-/// Its suggestions or comments have changed.
-Marked,
+    Refused {
+        reason: String,
+    },
+    /// Its suggestions or comments have changed.
+    Marked,
 }
 
 /// An event of one document.
@@ -40,7 +47,8 @@ impl DocumentEvent {
             Happening::Created => created,
             Happening::Changed => changed,
             Happening::Deleted => deleted,
-            Happening::Refused { .. } => refused, Happening::Marked => marked,
+            Happening::Refused { .. } => refused,
+            Happening::Marked => marked,
         }
     }
 

@@ -2,10 +2,12 @@
 
 use api::markup::MarkupResult;
 use protocol::documents::markup::{
-    Decisions, MARKS_MAX, MARKUP_BYTES_MAX, Marking, Markup, NewMark, Participant, ROUNDS_KEPT, RoundFiles, Signature,
-    StoredMarkup, Verdict, date_of,
+    Decisions, MARKS_MAX, MARKUP_BYTES_MAX, Marking, Markup, NewMark, NewRound, Participant,
+    ROUNDS_KEPT, RoundFiles, Signature, StoredMarkup, Verdict, date_of,
 };
-use protocol::documents::{Action, Denial, Document, DocumentRole, Happening, Origin, Place, Splice};
+use protocol::documents::{
+    Action, Denial, Document, DocumentRole, Happening, Origin, Place, Splice,
+};
 use protocol::prices::Meter;
 use protocol::records::Write;
 use raft::background::compute;
@@ -44,7 +46,12 @@ impl From<Misfit> for Failure {
 }
 
 impl Decider<'_> {
-    pub(super) async fn mark(&self, mut document: Document, marking: Marking, decision: &mut Decision) -> Result<(), Failure> {
+    pub(super) async fn mark(
+        &self,
+        mut document: Document,
+        marking: Marking,
+        decision: &mut Decision,
+    ) -> Result<(), Failure> {
         let _memory = self.hold_text(&document).await?;
         let text = unless_lost(self.blobs.of(self.tenant).text(document.text.blob).await)?;
         let text = text.ok_or(OwnerError::ContentLost { document: document.id })?;
@@ -75,7 +82,9 @@ impl Decider<'_> {
         let before = document.markup.replace(Box::new(StoredMarkup { marks, files }));
         match accepted {
             Some(Accepted { text, undo }) => {
-                decision.writes.extend(self.set_text(&mut document, text, &undo, Origin::default(), None).await?);
+                decision.writes.extend(
+                    self.set_text(&mut document, text, &undo, Origin::default(), None).await?,
+                );
                 decision.writes.push(Write::Meter(Meter::Redlines, 1));
             }
             None => decision.writes.push(Write::put(&document)?),
@@ -87,17 +96,30 @@ impl Decider<'_> {
         Ok(())
     }
 
-    fn check_marking(&self, document: &Document, markup: &Markup, marking: &Marking) -> Result<(), Failure> {
+    fn check_marking(
+        &self,
+        document: &Document,
+        markup: &Markup,
+        marking: &Marking,
+    ) -> Result<(), Failure> {
         match marking {
             Marking::Add { marks, .. } => {
-                let searches = |mark: &&NewMark| matches!(mark, NewMark::Suggestion { place: Place::Target(_), .. } | NewMark::Comment(Place::Target(_), _));
+                let searches = |mark: &&NewMark| {
+                    matches!(
+                        mark,
+                        NewMark::Suggestion { place: Place::Target(_), .. }
+                            | NewMark::Comment(Place::Target(_), _)
+                    )
+                };
                 let got = document.text.blob.bytes * marks.iter().filter(searches).count() as u64;
                 Failure::check("bytes of the document times its targets", SEARCHED_BYTES_MAX, got)
             }
             Marking::Receive(_) => document.check(self.user, Action::Edit).map_err(Failure::Denied),
             Marking::Decide(Decisions { verdicts, count }) => {
                 if verdicts.values().any(|&it| it == Verdict::Delete) && self.is_held(document) {
-                    return Err(Failure::Unfit("a legal hold keeps the comments of this document".to_owned()));
+                    return Err(Failure::Unfit(
+                        "a legal hold keeps the comments of this document".to_owned(),
+                    ));
                 }
                 let now = markup.rounds.last().map(|it| (it.number, it.accepted.len()));
                 if count.as_ref().is_some_and(|it| Some((it.round, it.accepted)) != now) {
@@ -110,7 +132,13 @@ impl Decider<'_> {
     }
 
     /// Moves the markup to a new text. `undo` leads back to the text of the document.
-    pub(super) async fn follow_markup(&self, document: &mut Document, text: &str, undo: &[Splice], precision: Precision) -> Result<(), Failure> {
+    pub(super) async fn follow_markup(
+        &self,
+        document: &mut Document,
+        text: &str,
+        undo: &[Splice],
+        precision: Precision,
+    ) -> Result<(), Failure> {
         if document.markup.is_none() || undo.is_empty() {
             return Ok(());
         }
@@ -137,12 +165,22 @@ impl Decider<'_> {
     async fn draft(&self, document: &Document) -> Result<Draft, Failure> {
         let Some(stored) = &document.markup else { return Ok(Draft::default()) };
         let markup = unless_lost(self.blobs.of(self.tenant).json(stored.marks).await)?;
-        Ok(markup.map_or_else(Draft::default, |markup| Draft { markup, files: stored.files.clone(), ..Draft::default() }))
+        Ok(markup.map_or_else(Draft::default, |markup| Draft {
+            markup,
+            files: stored.files.clone(),
+            ..Draft::default()
+        }))
     }
 }
 
 impl Draft {
-    fn changed(mut self, text: &str, marking: Marking, mut caller: Participant, version: u64) -> Result<Self, Misfit> {
+    fn changed(
+        mut self,
+        text: &str,
+        marking: Marking,
+        mut caller: Participant,
+        version: u64,
+    ) -> Result<Self, Misfit> {
         let markup = &mut self.markup;
         markup::fit(markup, text);
         match marking {
@@ -155,10 +193,11 @@ impl Draft {
                 self.ids = decided.changed;
                 if !decided.accepted.is_empty() {
                     let counted = count.as_ref().map(|it| it.text.as_str());
-                    self.accepted = Some(markup::accept(markup, text, &decided.accepted, version, counted)?);
+                    self.accepted =
+                        Some(markup::accept(markup, text, &decided.accepted, version, counted)?);
                 }
             }
-            Marking::Receive(new) if self.files.iter().any(|it| it.theirs.sha256 == new.files.theirs.sha256) => {}
+            Marking::Receive(new) if is_known(&new, markup, &self.files) => {}
             Marking::Receive(new) => {
                 self.ids = markup::receive(markup, text, new.markup, &new.base, &caller.by);
                 self.files.push(new.files);
@@ -174,6 +213,18 @@ impl Draft {
 
 fn check_size(markup: &Markup, json: &[u8]) -> Result<(), Failure> {
     let marks = markup.suggestions.len() + markup.messages().count();
-    Failure::check("suggestions, comments and replies of a document", MARKS_MAX as u64, marks as u64)?;
+    Failure::check(
+        "suggestions, comments and replies of a document",
+        MARKS_MAX as u64,
+        marks as u64,
+    )?;
     Failure::check("bytes of the markup of a document", MARKUP_BYTES_MAX as u64, json.len() as u64)
+}
+
+fn is_known(new: &NewRound, markup: &Markup, files: &[RoundFiles]) -> bool {
+    let base = new.markup.rounds.first().filter(|_| new.is_base_chosen).map(|it| it.base_version);
+    markup.rounds.iter().zip(files).any(|(round, files)| {
+        files.theirs.sha256 == new.files.theirs.sha256
+            && base.is_none_or(|it| it == round.base_version)
+    })
 }

@@ -4,11 +4,11 @@
 
 use std::time::{Duration, Instant};
 
+use protocol::documents::markup::SignedSplice;
 use protocol::documents::{
     Document, Layout, Origin, PendingScan, Reading, Scan, Source, Splice, TEXT_CHARS_MAX, Unit,
     Update,
 };
-use protocol::documents::markup::SignedSplice;
 use protocol::jobs::Blob;
 use protocol::records::Write;
 use raft::background::compute;
@@ -95,7 +95,8 @@ impl Decider<'_> {
         &self,
         document: &Document,
         text: &str,
-        undo: &[SignedSplice], layout: &mut Layout,
+        undo: &[SignedSplice],
+        layout: &mut Layout,
     ) -> Result<(), Failure> {
         let Some(reading) =
             document.reading.as_ref().filter(|_| *layout == Layout::Followed && !undo.is_empty())

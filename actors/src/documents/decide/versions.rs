@@ -5,12 +5,12 @@ use base::grant::Grant;
 use base::shares::{Busy, Permit};
 use futures::future::{Either, ok};
 use protocol::Digest;
+use protocol::documents::markup::SignedSplice;
 use protocol::documents::{
     Access, Action, Base, Document, ExternalId, FILES_KEPT, Happening, KeptFile, Lineage,
     NewDocument, Origin, Policy, Redline, Remark, Replaced, SourceUpload, Splice, Text,
     UPLOAD_KEPT_MS, Unit, Update, VERSIONS_KEPT, Version, WHOLE_TEXT_EVERY,
 };
-use protocol::documents::markup::SignedSplice;
 use protocol::id::DocumentId;
 use protocol::jobs::Blob;
 use protocol::records::{RecordKey, Write};
@@ -127,7 +127,8 @@ impl Decider<'_> {
             files: Vec::new(),
             reading: None,
             written_at: None,
-            releases: Default::default(), markup: None,
+            releases: Default::default(),
+            markup: None,
             access: Access { is_restricted, ..Access::of_creator(self.user) },
         };
         let mut writes = self.next_version(&mut document, None, origin, None)?;
@@ -190,7 +191,7 @@ impl Decider<'_> {
                 let (undo, text) =
                     compute(bytes, move || (edit::difference(&text, &old), text)).await?;
                 self.follow_markup(&mut document, &text, undo.as_slice(), Precision::Rough).await?;
-self.set_text(&mut document, text, &unsigned(undo), origin, replaced).await?
+                self.set_text(&mut document, text, &unsigned(undo), origin, replaced).await?
             }
             (None, Some(text)) => {
                 self.replace_lost_text(&mut document, text, origin, replaced).await?
@@ -207,7 +208,7 @@ self.set_text(&mut document, text, &unsigned(undo), origin, replaced).await?
         Ok(Written { document, status: WriteStatus::Changed, writes })
     }
 
-pub(super) fn is_held(&self, document: &Document) -> bool {
+    pub(super) fn is_held(&self, document: &Document) -> bool {
         let policy = document.collection.clone().map(Policy::record);
         let is_held = |id| {
             let view = self.group.view();
@@ -215,11 +216,11 @@ pub(super) fn is_held(&self, document: &Document) -> bool {
             record.is_some_and(|record| record.content.indexes.contains(&Policy::held()))
         };
         policy.is_some_and(is_held)
-}
+    }
 
-/// The title and the metadata of a document, if its collection is under a legal hold.
-async fn kept_by_hold(&self, document: &Document) -> Result<Option<Box<Replaced>>, Failure> {
-if !self.is_held(document) {
+    /// The title and the metadata of a document, if its collection is under a legal hold.
+    async fn kept_by_hold(&self, document: &Document) -> Result<Option<Box<Replaced>>, Failure> {
+        if !self.is_held(document) {
             return Ok(None);
         }
         let metadata = unless_lost(self.blobs.of(self.tenant).object(document.metadata).await)?;
@@ -281,9 +282,12 @@ if !self.is_held(document) {
         let mut writes = Vec::new();
         if !is_same && !is_dry_run {
             let origin = Origin { remark: remark.clone(), ..Origin::default() };
-            let precision = if base == Base::Original { Precision::Exact } else { Precision::Rough };
-self.follow_markup(&mut document, &edited.text, &edited.undo, precision).await?;
-writes = self.set_text(&mut document, edited.text, &unsigned(edited.undo), origin, None).await?;
+            let precision =
+                if base == Base::Original { Precision::Exact } else { Precision::Rough };
+            self.follow_markup(&mut document, &edited.text, &edited.undo, precision).await?;
+            writes = self
+                .set_text(&mut document, edited.text, &unsigned(edited.undo), origin, None)
+                .await?;
         }
         let version = Some(document.version);
         Ok((RedlineResult { version, diff, ..result(status, edited.places) }, writes))
@@ -310,14 +314,17 @@ writes = self.set_text(&mut document, edited.text, &unsigned(edited.undo), origi
 
     pub(super) async fn hold_text(&self, document: &Document) -> Result<Permit, Busy> {
         let marks = document.markup.as_ref().map_or(0, |it| it.marks.bytes);
-self.memory.take(self.tenant, (document.text.blob.bytes + marks) as usize, LOCK_TIMEOUT).await
+        self.memory
+            .take(self.tenant, (document.text.blob.bytes + marks) as usize, LOCK_TIMEOUT)
+            .await
     }
 
     pub(super) async fn set_text(
         &self,
         document: &mut Document,
         text: String,
-        undo: &[SignedSplice], mut origin: Origin,
+        undo: &[SignedSplice],
+        mut origin: Origin,
         replaced: Option<Box<Replaced>>,
     ) -> Result<Vec<Write>, Failure> {
         Box::pin(self.follow(document, &text, undo, &mut origin.layout)).await?;
@@ -409,5 +416,5 @@ self.memory.take(self.tenant, (document.text.blob.bytes + marks) as usize, LOCK_
 }
 
 fn unsigned(splices: impl IntoIterator<Item = Splice>) -> Vec<SignedSplice> {
-    splices.into_iter().map(|splice| SignedSplice { splice, by: None }).collect()
+    splices.into_iter().map(SignedSplice::from).collect()
 }

@@ -66,9 +66,18 @@ pub fn compatible(markup: &Markup, ids: &BTreeSet<u32>) -> BTreeSet<u32> {
 }
 
 /// Applies suggestions as `version`, and moves all other marks. The clauses get the numbers that they have in `counted`.
-pub fn accept(markup: &mut Markup, old: &str, ids: &BTreeSet<u32>, version: u64, counted: Option<&str>) -> Result<Accepted, Misfit> {
+pub fn accept(
+    markup: &mut Markup,
+    old: &str,
+    ids: &BTreeSet<u32>,
+    version: u64,
+    counted: Option<&str>,
+) -> Result<Accepted, Misfit> {
     if let Some(&id) = ids.difference(&compatible(markup, ids)).next() {
-        return Err(Misfit::Suggestion(id, "changes the same words as another one: accept only one of them"));
+        return Err(Misfit::Suggestion(
+            id,
+            "changes the same words as another one: accept only one of them",
+        ));
     }
     let mut parts = BTreeMap::new();
     for suggestion in markup.suggestions.iter().filter(|it| ids.contains(&it.id)) {
@@ -80,18 +89,25 @@ pub fn accept(markup: &mut Markup, old: &str, ids: &BTreeSet<u32>, version: u64,
             round.accepted.extend(source.changes.iter().map(|&change| (change, version)));
         }
     }
-    let (middle, hunks) = replaced(old, parts.iter().map(|(at, (_, part))| (at.start..at.end, &*part.replacement)));
+    let (middle, hunks) =
+        replaced(old, parts.iter().map(|(at, (_, part))| (at.start..at.end, &*part.replacement)));
     let mut applied = BTreeMap::new();
     for ((at, (suggestion, _)), hunk) in parts.into_iter().zip(hunks.clone()) {
         applied.insert(at, Applied { hunk, round: suggestion.round(), by: suggestion.by.clone() });
     }
+    let edges: BTreeSet<_> = hunks.iter().flat_map(|[_, to]| [to.start, to.end]).collect();
     follow_accepted(markup, &applied, &Edits::new(old, &middle, hunks), &middle);
 
     let numbers = counted.into_iter().flat_map(|counted| {
         let all = clauses::renumbered(&middle, counted, Instant::now() + COUNT_TIME);
         all.into_iter().map(move |[from, to]| (from, &counted[to]))
     });
-    let (text, numbers) = replaced(&middle, numbers);
+    // A number that a suggestion has changed in part stays as it was typed.
+    let is_uncut = |(number, _): &(Range<usize>, &str)| {
+        edges.range(number.start + 1..).next().is_none_or(|&edge| number.end <= edge)
+            && !number.is_empty()
+    };
+    let (text, numbers) = replaced(&middle, numbers.filter(is_uncut));
     if Unit::Char.count(&text) > TEXT_CHARS_MAX {
         return Err(Misfit::TooLong);
     }
@@ -100,7 +116,10 @@ pub fn accept(markup: &mut Markup, old: &str, ids: &BTreeSet<u32>, version: u64,
 }
 
 /// A text after replacements that are in order, and their places.
-fn replaced<'a>(old: &str, all: impl Iterator<Item = (Range<usize>, &'a str)>) -> (String, Vec<Hunk>) {
+fn replaced<'a>(
+    old: &str,
+    all: impl Iterator<Item = (Range<usize>, &'a str)>,
+) -> (String, Vec<Hunk>) {
     let mut new = String::new();
     let mut hunks = Vec::new();
     let mut done = 0;
@@ -113,7 +132,12 @@ fn replaced<'a>(old: &str, all: impl Iterator<Item = (Range<usize>, &'a str)>) -
 }
 
 /// The changes of one round belong together, so none outdates its neighbour.
-fn follow_accepted(markup: &mut Markup, applied: &BTreeMap<Position, Applied>, edits: &Edits<'_>, new: &str) {
+fn follow_accepted(
+    markup: &mut Markup,
+    applied: &BTreeMap<Position, Applied>,
+    edits: &Edits<'_>,
+    new: &str,
+) {
     for suggestion in &mut markup.suggestions {
         let round = suggestion.round();
         let is_sibling = |other: &Applied| round.is_some() && other.round == round;
@@ -121,13 +145,15 @@ fn follow_accepted(markup: &mut Markup, applied: &BTreeMap<Position, Applied>, e
             let at = Position::of(suggestion.id, (index, part));
             let before = applied.range(..at).next_back().map(|(_, it)| it);
             let after = applied.range(at..).next().map(|(_, it)| it);
-            let is_free = before.is_none_or(|it| it.hunk[0].end + usize::from(!is_sibling(it)) <= at.start)
+            let is_free = before
+                .is_none_or(|it| it.hunk[0].end + usize::from(!is_sibling(it)) <= at.start)
                 && after.is_none_or(|it| at.end + usize::from(!is_sibling(it)) <= it.hunk[0].start);
             if let Some(own) = applied.get(&at) {
                 part.anchor.range = own.hunk[1].clone();
                 part.anchor.is_gone = true;
             } else if is_free {
-                let start = before.map_or(at.start, |it| it.hunk[1].end + at.start - it.hunk[0].end);
+                let start =
+                    before.map_or(at.start, |it| it.hunk[1].end + at.start - it.hunk[0].end);
                 part.anchor.range = start..start + at.end - at.start;
             } else {
                 follow_part(part, edits);
@@ -141,15 +167,19 @@ fn follow_accepted(markup: &mut Markup, applied: &BTreeMap<Position, Applied>, e
 
 /// The splices that undo the parts and the new numbers. Where the two overlap, they are one splice.
 fn undo(old: &str, applied: Vec<Applied>, numbers: &[Hunk]) -> Vec<SignedSplice> {
-    let backwards: Vec<Hunk> = applied.iter().map(|it| [it.hunk[1].clone(), it.hunk[0].clone()]).collect();
+    let backwards: Vec<Hunk> =
+        applied.iter().map(|it| [it.hunk[1].clone(), it.hunk[0].clone()]).collect();
     let counts = numbers.iter().map(|[from, to]| ([moved(&backwards, from), to.clone()], None));
-    let parts = applied.into_iter().map(|Applied { hunk: [from, to], by, .. }| ([from, moved(numbers, &to)], Some(by)));
+    let parts = applied
+        .into_iter()
+        .map(|Applied { hunk: [from, to], by, .. }| ([from, moved(numbers, &to)], Some(by)));
     let mut all: Vec<(Hunk, Option<Signature>)> = parts.chain(counts).collect();
     all.sort_by_key(|([from, to], _)| (to.start, to.end, from.start));
     all.dedup_by(|(next, by), (last, first_by)| {
         let overlaps = next[1].start < last[1].end;
         if overlaps {
-            *last = [0, 1].map(|it| last[it].start.min(next[it].start)..last[it].end.max(next[it].end));
+            *last =
+                [0, 1].map(|it| last[it].start.min(next[it].start)..last[it].end.max(next[it].end));
             *first_by = first_by.take().or_else(|| by.take());
         }
         overlaps

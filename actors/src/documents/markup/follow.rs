@@ -1,5 +1,7 @@
 //! Moves the anchors of suggestions and comments through a change of the text.
 
+use std::ops::Range;
+
 use protocol::documents::markup::{Anchor, Comment, Markup, Part};
 use structure::diff::Hunk;
 use structure::ranges::{Edits, moved};
@@ -36,18 +38,19 @@ pub(super) fn follow_comment(comment: &mut Comment, edits: &Edits<'_>, new: &str
     let anchor = &mut comment.anchor;
     let kept = edits.kept(&anchor.range);
     let is_kept = kept.is_some();
+    // With the insertions at its edges.
+    let around = edits.place(&(anchor.range.start.saturating_sub(1)..anchor.range.end + 1));
+    let around = if anchor.range.start == 0 { 0..around.end } else { around };
     anchor.range = kept.unwrap_or_else(|| edits.place(&anchor.range));
     anchor.is_gone |= !is_kept;
-    find_awaited(comment, new);
+    find_awaited(comment, new, &around);
 }
 
 /// Puts a comment of the other side on its own words, once they stand at its place.
-fn find_awaited(comment: &mut Comment, text: &str) {
+fn find_awaited(comment: &mut Comment, text: &str, around: &Range<usize>) {
     let Some(words) = &comment.awaited else { return };
-    let range = &comment.anchor.range;
-    // An inserted line also brings its break.
-    let start = text.floor_char_boundary(range.start.saturating_sub(words.len() + 1));
-    let end = text.ceil_char_boundary(range.end + words.len() + 1);
+    let start = text.floor_char_boundary(around.start);
+    let end = text.ceil_char_boundary(around.end);
     if let Some(at) = text[start..end].find(words.as_str()) {
         comment.anchor = Anchor::at(text, start + at..start + at + words.len());
         comment.awaited = None;

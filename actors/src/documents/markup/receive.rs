@@ -13,14 +13,24 @@ use super::{fit, follow};
 const MINUTE_BYTES: usize = "2026-01-31T12:00".len();
 
 /// `theirs` refers to `base`. Returns the ids of what is new.
-pub(in crate::documents) fn receive(markup: &mut Markup, text: &str, mut theirs: Markup, base: &str, by: &Signature) -> Vec<u32> {
+pub(in crate::documents) fn receive(
+    markup: &mut Markup,
+    text: &str,
+    mut theirs: Markup,
+    base: &str,
+    by: &Signature,
+) -> Vec<u32> {
     fit(&mut theirs, base);
     if base != text {
         follow(&mut theirs, &Edits::between(base, text), text);
     }
     let first = markup.last_id + 1;
     let number = markup.rounds.last().map_or(1, |last| last.number.saturating_add(1));
-    markup.rounds.extend(theirs.rounds.pop().map(|it| Round { number, date: by.date.clone(), ..it }));
+    markup.rounds.extend(theirs.rounds.pop().map(|it| Round {
+        number,
+        date: by.date.clone(),
+        ..it
+    }));
     let sign = |stated: &mut Signature| {
         let date = if stated.date.is_empty() { &by.date } else { &stated.date }.clone();
         *stated = Signature { name: stated.name.take(), date, is_from_file: true, ..by.clone() };
@@ -43,7 +53,11 @@ fn add_suggestion(markup: &mut Markup, text: &str, new: Suggestion) {
         known.round() != new.round()
             && known.is_open()
             && known.parts.len() == new.parts.len()
-            && known.parts.iter().zip(&new.parts).all(|(one, other)| have_same_effect(text, [one, other]))
+            && known
+                .parts
+                .iter()
+                .zip(&new.parts)
+                .all(|(one, other)| have_same_effect(text, [one, other]))
     };
     let Some(known) = markup.suggestions.iter_mut().find(is_same).filter(|_| new.is_open()) else {
         let id = markup.next_id();
@@ -74,8 +88,12 @@ fn add_comment(markup: &mut Markup, mut new: Comment, met: &BTreeSet<u32>) -> u3
     };
     let reasons = suggestions.iter_mut().map(|it| (it.id, it.range(), &mut it.messages));
     let threads = comments.iter_mut().map(|it| (it.id, it.anchor.range.clone(), &mut it.messages));
-    let same = threads.chain(reasons).filter(|(id, range, known)| !met.contains(id) && repeats(&new, range, known));
-    let Some((id, _, known)) = same.min_by_key(|(_, range, _)| range.start.abs_diff(new.anchor.range.start)) else {
+    let same = threads
+        .chain(reasons)
+        .filter(|(id, range, known)| !met.contains(id) && repeats(&new, range, known));
+    let Some((id, _, known)) =
+        same.min_by_key(|(_, range, _)| range.start.abs_diff(new.anchor.range.start))
+    else {
         new.messages = new.messages.into_iter().map(numbered).collect();
         let id = new.messages.first().map_or(0, |first| first.id);
         comments.push(Comment { id, ..new });
@@ -100,7 +118,8 @@ fn repeats(new: &Comment, range: &Range<usize>, known: &[Message]) -> bool {
     let firsts = new.messages.first().zip(known.iter().find(|it| !it.is_internal));
     let touches = range.start <= new.anchor.range.end && new.anchor.range.start <= range.end;
     firsts.is_some_and(|(one, other)| {
-        (touches || one.by.date.get(..MINUTE_BYTES) == other.by.date.get(..MINUTE_BYTES)) && have_same_words(one, other)
+        (touches || one.by.date.get(..MINUTE_BYTES) == other.by.date.get(..MINUTE_BYTES))
+            && have_same_words(one, other)
     })
 }
 

@@ -8,7 +8,8 @@ use structure::ranges::Edits;
 
 use super::*;
 
-const TEXT: &str = "1. The buyer pays in 30 days.\n2. The seller is liable.\n3. Irish law applies.\n";
+const TEXT: &str =
+    "1. The buyer pays in 30 days.\n2. The seller is liable.\n3. Irish law applies.\n";
 
 fn editor() -> Participant {
     Participant { by: Signature::default(), may_edit: true }
@@ -17,7 +18,10 @@ fn editor() -> Participant {
 /// A change of the other side that replaces `old`, which stands before `next`.
 fn change(old: &str, next: &str, replacement: &str) -> Suggestion {
     let start = TEXT.find(&format!("{old}{next}")).unwrap();
-    let part = Part { anchor: Anchor::at(TEXT, start..start + old.len()), replacement: replacement.into() };
+    let part = Part {
+        anchor: Anchor::at(TEXT, start..start + old.len()),
+        replacement: replacement.into(),
+    };
     Suggestion { parts: vec![part], source: Some(Source::default()), ..Suggestion::default() }
 }
 
@@ -26,7 +30,12 @@ fn round(markup: &mut Markup, suggestions: Vec<Suggestion>, comments: Vec<Commen
     receive(markup, TEXT, theirs, TEXT, &Signature::default())
 }
 
-fn accepted(markup: &mut Markup, text: &str, ids: &[u32], counted: Option<&str>) -> Result<String, Misfit> {
+fn accepted(
+    markup: &mut Markup,
+    text: &str,
+    ids: &[u32],
+    counted: Option<&str>,
+) -> Result<String, Misfit> {
     let verdicts = ids.iter().map(|&id| (id, Verdict::Accept)).collect();
     let ids = decide(markup, &verdicts, &editor())?.accepted;
     let Accepted { text: new, undo } = accept(markup, text, &ids, 2, counted)?;
@@ -60,7 +69,10 @@ fn a_round_gives_their_text_in_any_order_of_decisions() {
             text = accepted(&mut markup, &text, some, Some(&counted)).unwrap();
             assert_eq!(text, counted);
         }
-        assert_eq!(text, "1. The buyer pays in 10 days.\n2. Tax is extra.\n3. Küchen cost more.\n4. Maltese law applies.\n");
+        assert_eq!(
+            text,
+            "1. The buyer pays in 10 days.\n2. Tax is extra.\n3. Küchen cost more.\n4. Maltese law applies.\n"
+        );
     }
 }
 
@@ -68,7 +80,11 @@ fn a_round_gives_their_text_in_any_order_of_decisions() {
 fn an_insertion_is_outdated_when_its_sentence_goes_or_gets_the_word() {
     for new in [TEXT.replace("2. The seller is liable.\n", ""), TEXT.replace("is l", "is not l")] {
         let mut markup = Markup::default();
-        round(&mut markup, vec![change("", "liable", "not "), change("Irish", "", "Maltese")], Vec::new());
+        round(
+            &mut markup,
+            vec![change("", "liable", "not "), change("Irish", "", "Maltese")],
+            Vec::new(),
+        );
         follow(&mut markup, &Edits::between(TEXT, &new), &new);
         assert!(matches!(accepted(&mut markup, &new, &[1], None), Err(Misfit::Suggestion(1, _))));
         assert_eq!(accepted(&mut markup, &new, &[2], None), Ok(new.replace("Irish", "Maltese")));
@@ -90,12 +106,21 @@ fn a_file_that_comes_back_adds_only_its_news_and_a_comment_finds_its_words() {
     let comment = |texts: &[&str]| Comment {
         anchor: change("30 days", "", "").parts.remove(0).anchor,
         awaited: Some("10 days".into()),
-        messages: texts.iter().map(|&text| Message { text: text.into(), ..Message::default() }).collect(),
+        messages: texts
+            .iter()
+            .map(|&text| Message { text: text.into(), ..Message::default() })
+            .collect(),
         ..Comment::default()
     };
     let mut markup = Markup::default();
-    assert_eq!(round(&mut markup, vec![change("30 days", "", "10 days")], vec![comment(&["Why?"])]), [1, 2]);
-    assert_eq!(round(&mut markup, vec![change("30", "", "10")], vec![comment(&["Why?", "Why?"])]), [3]);
+    assert_eq!(
+        round(&mut markup, vec![change("30 days", "", "10 days")], vec![comment(&["Why?"])]),
+        [1, 2]
+    );
+    assert_eq!(
+        round(&mut markup, vec![change("30", "", "10")], vec![comment(&["Why?", "Why?"])]),
+        [3]
+    );
     let text = accepted(&mut markup, TEXT, &[1], None).unwrap();
     assert_eq!(markup.comments[0].anchor, Anchor::at(&text, 21..28));
 }

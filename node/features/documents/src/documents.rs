@@ -34,6 +34,7 @@ mod granted;
 pub mod history;
 mod lineage;
 mod list;
+mod markup;
 pub(crate) mod moves;
 pub(crate) mod ocr;
 pub(crate) mod portable;
@@ -76,6 +77,7 @@ pub(crate) fn operations() -> Operations {
         .merge(history::operations())
         .merge(export::operations())
         .merge(redline::operations())
+        .merge(markup::operations())
         .merge(batch::operations())
         .merge(lineage::operations())
         .merge(blocks::operations())
@@ -233,7 +235,19 @@ async fn put_text(
     let request = Request::update(&app, &caller, body.digests);
     let is_file = body.value.is_file();
     let change = async |grant| {
-        let Content { text, origin, account, .. } = body.value.read(&app, &caller, grant).await?;
+        let Content { text, origin, mut account, .. } =
+            body.value.read(&app, &caller, grant).await?;
+        if let Some((grant, file)) =
+            grant.zip(origin.file.as_ref().filter(|it| !it.is_other_format))
+        {
+            // A text that is lost or too long to compare can still be replaced.
+            let note = markup::rounds::untracked_note(&app, &caller, grant, id, file).await;
+            let note = note.unwrap_or_else(|_| {
+                Some("the file was not checked for untracked edits".to_owned())
+            });
+            account.note =
+                account.note.into_iter().chain(note).reduce(|all, next| format!("{all}; {next}"));
+        }
         let if_version = required_version(&app, &caller, id, &conditions).await?;
         let update = Update { text: Some(text), origin, ..Update::default() };
         Ok((Change::Update { id, if_version, update }, is_file.then_some(account)))

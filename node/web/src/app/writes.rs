@@ -252,7 +252,8 @@ impl ProposedChange {
             NotProposed::Denied(Denial::Hidden) => {
                 Problem::new(Code::Conflict).detail("the id of a document is taken")
             }
-            NotProposed::Denied(denial) => denied(denial), NotProposed::Unfit(detail) => Problem::new(Code::Conflict).detail(detail),
+            NotProposed::Denied(denial) => denied(denial),
+            NotProposed::Unfit(detail) => Problem::new(Code::Conflict).detail(detail),
             NotProposed::TooLarge { what, limit, got } => {
                 Problem::too_large(limit, got).detail(format!("{what}: {got} is more than {limit}"))
             }

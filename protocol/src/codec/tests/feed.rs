@@ -46,7 +46,8 @@ fn an_event_of_a_document_keeps_its_bytes() {
         files: Vec::new(),
         reading: None,
         written_at: None,
-        releases: Default::default(), markup: None,
+        releases: Default::default(),
+        markup: None,
         access: Access { is_restricted: true, ..Access::default() },
     };
     let refused = Happening::Refused { reason: "r".to_owned() };

@@ -2,46 +2,46 @@
 //! file.
 
 use axum::Extension;
-use axum::body::Bytes;
 use axum::response::IntoResponse;
 use base::shares::compute;
-use fetch::parsers;
-use formats::export::{self, Export, Exported, Redline};
-use formats::process::Request;
-use formats::{Options, ReadError};
-use jobs::uploads::whole_text;
 use protocol::TenantId;
-use protocol::admission::Demand;
 use protocol::documents::{Document, File};
 use web::app::App;
 use web::auth::DOCUMENTS_READ;
 use web::error::{HttpResult, Problem, internal};
-use web::memory::{self, READ_WAIT};
+use web::memory::{self};
 use web::openapi::{Binary, ProblemResponse};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Parameters, Query};
 
 use super::blocks::{self, Structured};
 use super::granted::Granted;
-use super::history::{DIFFS, text_at};
-use super::{NUMBER_MAX, Named, content_of, stored_document};
+use super::history::text_at;
+use super::{NUMBER_MAX, Named, content_of, markup, stored_document};
 
 mod compose;
 mod download;
+mod tracked;
 mod versions;
 
 use download::{Download, Kind};
-use versions::History;
-
-/// The work of one version, counted as so many bytes of text.
-const STEP_BYTES: usize = 1 << 10;
 
 /// Query of an export.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct ExportQuery {
     format: Format,
     from: Option<u64>,
     to: Option<u64>,
+    round: Option<u64>,
+    has_suggestions: bool,
+    comments: Comments,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Comments {
+    All,
+    Shared,
+    None,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,8 +64,29 @@ impl FromQuery for ExportQuery {
         let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
         parameters.about("format", "`docx` if absent. `original` is the kept file of version `to`, and `markdown` its text");
         parameters.about("from", "The oldest kept version if absent");
-        parameters.about("to", "The current version if absent");
-        Some(Self { format, from, to })
+        parameters.about(
+            "to",
+            "If absent, the current version with its open suggestions and shared comments",
+        );
+        let round = parameters.integer("round", 1..=NUMBER_MAX);
+        parameters.about("round", "With `original`: the other side's file of this round");
+        if round.is_some() && format != Format::Original {
+            parameters.mistake("round", "needs format=original");
+        }
+        let has_suggestions =
+            parameters.one_of("suggestions", &[("true", true), ("false", false)]).unwrap_or(true);
+        parameters.about("suggestions", "`false` leaves out the open suggestions");
+        let choices =
+            [("all", Comments::All), ("shared", Comments::Shared), ("none", Comments::None)];
+        let comments = parameters.one_of("comments", &choices).unwrap_or(Comments::All);
+        parameters.about(
+            "comments",
+            "`shared` leaves out those of kept files and of versions. No choice has internal ones",
+        );
+        if comments != Comments::All && format == Format::Original {
+            parameters.mistake("comments", "cannot change an original");
+        }
+        Some(Self { format, from, to, round, has_suggestions, comments })
     }
 }
 
@@ -101,9 +122,12 @@ async fn get(
         return Err(Problem::malformed("from must not be later than to"));
     }
     let download = match wanted.format {
-        Format::Original => original(&app, tenant, &document, to).await?,
+        Format::Original => match wanted.round {
+            Some(round) => their_file(&app, tenant, &document, round).await?,
+            None => original(&app, tenant, &document, to).await?,
+        },
         Format::Markdown => markdown(&app, tenant, &document, to).await?,
-        Format::Docx | Format::Html => tracked(&app, tenant, &document, wanted).await?,
+        Format::Docx | Format::Html => tracked::write(&app, tenant, &document, wanted).await?,
     };
     viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
     Ok((Extension(served), download).into_response())
@@ -125,11 +149,19 @@ async fn original(
     };
     let kept =
         source.map_or_else(|| document.file_of(version), |it| document.file_with(&it.sha256));
-    let kept = kept.ok_or_else(Problem::not_found)?;
-    let _memory = memory::for_read(tenant, kept.file.blob.bytes as usize).await?;
-    let bytes = content(app, tenant, document, &kept.file).await?;
-    let name = kept.file.name.clone().unwrap_or_else(|| title(document));
-    let kind = if kept.file.is_other_format {
+    as_uploaded(app, tenant, document, &kept.ok_or_else(Problem::not_found)?.file).await
+}
+
+async fn as_uploaded(
+    app: &App,
+    tenant: TenantId,
+    document: &Document,
+    file: &File,
+) -> Result<Download, Problem> {
+    let _memory = memory::for_read(tenant, file.blob.bytes as usize).await?;
+    let bytes = content_of(document.id, app.system.blobs.of(tenant).get(file.blob).await)?;
+    let name = file.name.clone().unwrap_or_else(|| title(document));
+    let kind = if file.is_other_format {
         Kind::Other(formats::media_type(&bytes))
     } else {
         Kind::Original
@@ -154,85 +186,18 @@ async fn markdown(
     })
 }
 
-async fn tracked(
+async fn their_file(
     app: &App,
     tenant: TenantId,
     document: &Document,
-    ExportQuery { format, from, to }: ExportQuery,
+    round: u64,
 ) -> Result<Download, Problem> {
-    // The turn bounds the memory of the texts, the edits and the file.
-    let turn = DIFFS.take(tenant, 1, READ_WAIT).await?;
-    let to = to.unwrap_or(document.version);
-    let history = History::read(app, tenant, document, from, to).await?;
-    let from = history.from;
-    let bytes = history.old.len() + history.new.len() + history.steps.len() * STEP_BYTES;
-    let title = title(document);
-    let name = download::name(&title, from, to);
-    if format == Format::Html {
-        let write = move || {
-            let composed = compose::redline(&history);
-            (export::page(&title, &composed.redline), composed.note, turn)
-        };
-        let (page, note, _) = compute(bytes, write).await.map_err(internal)?;
-        return Ok(Download {
-            kind: Kind::Page,
-            name,
-            bytes: page.into(),
-            notes: Vec::from_iter(note),
-        });
-    }
-    let grant = app.grant(tenant, Demand::default()).await?;
-    let mut file = Bytes::new();
-    let mut file_text = None;
-    if let Some(kept) = document.docx_of(from) {
-        file = content(app, tenant, document, &kept.file).await?;
-        // The file is read again, because its version may be gone and the reader may have changed.
-        let items =
-            parsers::read(grant, parsers::Content::Memory(file.clone()), Options::default());
-        file_text = Some(whole_text(items, "").await?.text);
-    }
-    let compare = move || {
-        let untracked = file_text.and_then(|text| compose::difference(&text, &history.old));
-        (untracked, compose::redline(&history), turn)
-    };
-    let (untracked, composed, _turn) =
-        compute(bytes + file.len(), compare).await.map_err(internal)?;
-    let write = |untracked, redline: Redline, file| {
-        parsers::call::<Exported>(grant, Request::Export(Export { untracked, redline }), file)
-    };
-    let mut notes = Vec::from_iter(composed.note);
-    let has_file = !file.is_empty();
-    let exported = match write(untracked, composed.redline.clone(), file).await {
-        Err(ReadError::Time(_) | ReadError::Memory(_) | ReadError::Crashed(_)) if has_file => {
-            notes.push(
-                "the formatting is lost: the original exceeds the limits of an export".into(),
-            );
-            write(None, composed.redline, Bytes::new()).await
-        }
-        outcome => outcome,
-    };
-    let Exported { bytes, formatting, notes: more } = exported.map_err(|error| refused(&error))?;
-    notes.extend(more);
-    Ok(Download { kind: Kind::Tracked(formatting), name, bytes: bytes.into(), notes })
-}
-
-async fn content(
-    app: &App,
-    tenant: TenantId,
-    document: &Document,
-    file: &File,
-) -> Result<Bytes, Problem> {
-    content_of(document.id, app.system.blobs.of(tenant).get(file.blob).await)
+    let rounds = markup::stored::read(app, tenant, document).await?.rounds;
+    let at = rounds.iter().position(|it| u64::from(it.number) == round);
+    let files = at.and_then(|at| document.markup.as_ref()?.files.get(at));
+    as_uploaded(app, tenant, document, &files.ok_or_else(Problem::not_found)?.theirs).await
 }
 
 fn title(document: &Document) -> String {
     document.title.clone().filter(|it| !it.trim().is_empty()).unwrap_or_else(|| "document".into())
-}
-
-fn refused(error: &ReadError) -> Problem {
-    let problem = jobs::uploads::unreadable("", error);
-    if matches!(error, ReadError::ShareUsed(_) | ReadError::Unavailable(_)) {
-        return problem;
-    }
-    problem.detail(format!("no DOCX can be made of these versions, so ask for html: {error}"))
 }

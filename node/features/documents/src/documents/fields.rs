@@ -162,12 +162,14 @@ pub(super) fn remark(object: &mut Object<'_, '_>) -> Remark {
     let comment = object.optional("comment", |comment| {
         comment.about("The reason for the new version; exports show it").text(0..=COMMENT_CHARS_MAX)
     });
-    let author_name = object.optional("author", |name| {
-        name.about("The name that exports show for the new version").text(0..=AUTHOR_CHARS_MAX)
-    });
-    check_title(object, "author", author_name.as_deref());
-    let stated = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
-    Remark { comment: stated(comment), author_name: stated(author_name) }
+    let author_name = author(object, "The name that exports show for the new version");
+    Remark { comment: comment.filter(|text| !text.trim().is_empty()), author_name }
+}
+
+pub(super) fn author(object: &mut Object<'_, '_>, about: &'static str) -> Option<String> {
+    let name = object.optional("author", |name| name.about(about).text(0..=AUTHOR_CHARS_MAX));
+    check_title(object, "author", name.as_deref());
+    name.filter(|name| !name.trim().is_empty())
 }
 
 /// Body of `PATCH /v1/documents/{id}`.

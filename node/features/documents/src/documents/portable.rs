@@ -1,8 +1,11 @@
 //! Checks the documents and versions of an import as the routes check those of a request.
 
+use std::collections::BTreeSet;
+
 use formats::TITLE_CHARS_MAX;
 use protocol::Digest;
 use protocol::documents::DocumentRole::Owner;
+use protocol::documents::markup::{MARKS_MAX, Markup, ROUNDS_KEPT};
 use protocol::documents::{
     Access, Document, EXTERNAL_ID_CHARS_MAX, ExternalId, FILES_KEPT, GRANTS_MAX, GROUP_GRANTS_MAX,
     KeptFile, SourceUpload, Splice, TEXT_CHARS_MAX, UPLOAD_KEPT_MS, Unit, VERSIONS_KEPT, Version,
@@ -46,6 +49,12 @@ fn check_document(document: &mut Document, import: &mut ImportContext<'_>) -> Re
     if document.reading.is_some() || document.files.iter().any(|kept| kept.file.is_other_format) {
         import.app.check_protocol(ProtocolRange::BLOCKS)?;
     }
+    if let Some(markup) = &document.markup {
+        import.app.check_protocol(ProtocolRange::MARKUP)?;
+        let has_names =
+            markup.files.iter().all(|it| is_short(it.theirs.name.as_deref(), NAME_CHARS_MAX));
+        require(markup.files.len() <= ROUNDS_KEPT && has_names, "markup")?;
+    }
     if let Some(reading) = &mut document.reading {
         // Pages that wait for OCR stay unread, until the file is stored again.
         reading.is_pending = false;
@@ -86,12 +95,16 @@ pub fn check_access(access: &Access, import: &ImportContext<'_>) -> Result<(), P
     )
 }
 
-/// The blobs of a document are its metadata, its text, its files and its blocks, in this order. Blocks that do not fit
-/// their text are ignored when they are read.
+/// The blobs of a document are its metadata, its text, its files, its blocks and its markup, in this order. Blocks
+/// that do not fit their text are ignored when they are read.
 fn check_content(document: &Document, place: usize, content: &[u8]) -> Result<(), Problem> {
     let Some(place) = place.checked_sub(usize::from(document.metadata.is_some())) else {
         return require(is_metadata(content), "metadata");
     };
+    let marks_at = 1 + document.files.len() + usize::from(document.reading.is_some());
+    if let Some(stored) = document.markup.as_ref().filter(|_| place == marks_at) {
+        return require(is_markup(content, stored.files.len()), "markup");
+    }
     let sha256 = Digest::of(content).to_string();
     match place.checked_sub(1) {
         Some(file) => {
@@ -102,6 +115,21 @@ fn check_content(document: &Document, place: usize, content: &[u8]) -> Result<()
             require(characters(content)? == text.characters && sha256 == text.sha256, "text")
         }
     }
+}
+
+/// Ranges that do not fit the text count as gone when they are read.
+fn is_markup(content: &[u8], rounds: usize) -> bool {
+    let Ok(markup) = serde_json::from_slice::<Markup>(content) else { return false };
+    let suggestions = markup.suggestions.iter().map(|it| it.id);
+    let ids = Vec::from_iter(suggestions.chain(markup.messages().map(|it| it.id)));
+    markup.rounds.len() == rounds
+        && markup.last_id < u32::MAX / 2
+        && ids.len() <= MARKS_MAX
+        && BTreeSet::from_iter(ids.iter().filter(|&&id| id <= markup.last_id)).len() == ids.len()
+        && markup
+            .comments
+            .iter()
+            .all(|it| it.messages.first().is_some_and(|first| first.id == it.id))
 }
 
 fn is_metadata(content: &[u8]) -> bool {

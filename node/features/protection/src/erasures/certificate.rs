@@ -30,7 +30,7 @@ const REMAINS_OF_USER: [&str; 9] = [
     "documents that others own too, and the API keys that the user has made",
     "the name of the user in key_makers, in grants of collections and of deleted documents, in events, as the author of settings and as the owner of schedules, watches and webhooks",
     "the user's address and display name in responses that are encrypted with an Idempotency-Key, for 24 hours",
-    "the name of the user in the versions and grants of documents that others own",
+    "the name of the user in the versions and grants of documents that others own, and the user's suggestions and comments on them",
     "undelivered mail to the user, until the outbox drops it",
     "a keyed hash of the user's address in old files of another shard, until their periodic erasing",
     "files that the user has sent to a bucket for uploads and not completed, until the nodes sweep it after a day",

@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use formats::export::{Fate, Redline, Revision};
 use protocol::documents::Splice;
+use protocol::documents::markup::SignedSplice;
 use structure::clauses::hunks;
 
 use super::versions::History;
+use crate::documents::markup::names::Names;
 
 /// Time for all comparisons of words. After it, a replaced text is one change.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -32,6 +34,7 @@ type Piece<'a> = (&'a str, Fate);
 struct Undo<'a> {
     bytes: Range<usize>,
     text: &'a str,
+    revision: usize,
 }
 
 /// The redline from some version to the newest one. It grows backwards, since versions store how to undo them.
@@ -40,7 +43,7 @@ struct Pieces<'a> {
     deadline: Instant,
 }
 
-pub(super) fn redline(history: &History) -> Composed {
+pub(super) fn redline(history: &History, names: &Names) -> Composed {
     let widened = vec![OnceCell::new(); history.steps.len()];
     let mut pieces = Pieces::of(&history.new);
     let mut revisions: Vec<_> = history.steps.iter().map(|step| step.revision.clone()).collect();
@@ -49,13 +52,20 @@ pub(super) fn redline(history: &History) -> Composed {
     for (revision, step) in history.steps.iter().enumerate().rev() {
         passed += pieces.all.len();
         let Some(undo) = step.undo.as_ref().filter(|_| passed <= PASSED_MAX) else { break };
-        let edits =
-            undo.iter().map(|Splice { start, end, text }| Undo { bytes: *start..*end, text });
-        let mut edits: Vec<_> = edits.collect();
+        let mut edits = Vec::new();
+        for SignedSplice { splice: Splice { start, end, text }, by } in undo {
+            revisions.extend(by.iter().map(|by| Revision {
+                author: names.author(by),
+                date: by.date.clone(),
+                comment: None,
+            }));
+            let revision = if by.is_some() { revisions.len() - 1 } else { revision };
+            edits.push(Undo { bytes: *start..*end, text, revision });
+        }
         if let [only] = &mut edits[..] {
             pieces.widen(only, &widened[revision]);
         }
-        if pieces.undo(&edits, revision).is_none() {
+        if pieces.undo(&edits).is_none() {
             break;
         }
         remaining = revision;
@@ -66,20 +76,15 @@ pub(super) fn redline(history: &History) -> Composed {
         let newest = revisions.get(remaining.saturating_sub(1));
         let date = newest.map(|it| it.date.clone()).unwrap_or_default();
         pieces.deadline = pieces.deadline.max(Instant::now() + TIME_LIMIT / 2);
-        pieces.undo(&[Undo { bytes: 0..reached.len(), text: &history.old }], revisions.len());
+        pieces.undo(&[Undo {
+            bytes: 0..reached.len(),
+            text: &history.old,
+            revision: revisions.len(),
+        }]);
         revisions.push(Revision { author: SEVERAL_AUTHORS.to_owned(), date, comment: None });
         note = Some(format!("the oldest changes are joined under the name {SEVERAL_AUTHORS}"));
     }
     Composed { redline: Redline::new(pieces.all, revisions), note }
-}
-
-/// The redline between two texts, without authors. `None` if they are equal.
-pub(super) fn difference(old: &str, new: &str) -> Option<Redline> {
-    (old != new).then(|| {
-        let mut pieces = Pieces::of(new);
-        pieces.undo(&[Undo { bytes: 0..new.len(), text: old }], 0);
-        Redline::new(pieces.all, Vec::new())
-    })
 }
 
 impl<'a> Pieces<'a> {
@@ -126,11 +131,11 @@ impl<'a> Pieces<'a> {
     }
 
     /// Goes back by one version. `None`, and no change, if the edits do not fit the text.
-    fn undo(&mut self, edits: &[Undo<'a>], revision: usize) -> Option<()> {
+    fn undo(&mut self, edits: &[Undo<'a>]) -> Option<()> {
         let narrow = self.narrowed(edits)?;
         let mut rest = Rest::of(&self.all);
         let mut all = Vec::with_capacity(self.all.len() + 3 * narrow.len());
-        for Undo { bytes, text } in narrow {
+        for Undo { bytes, text, revision } in narrow {
             rest.take(bytes.start, |piece| all.push(piece))?;
             all.extend((!text.is_empty()).then_some((text, Fate::Deleted(revision))));
             rest.take(bytes.end, |(text, fate)| match fate {
@@ -149,7 +154,7 @@ impl<'a> Pieces<'a> {
     fn narrowed(&self, edits: &[Undo<'a>]) -> Option<Vec<Undo<'a>>> {
         let mut rest = Rest::of(&self.all);
         let mut narrow = Vec::new();
-        for Undo { bytes, text } in edits {
+        for Undo { bytes, text, revision } in edits {
             let mut new = String::new();
             rest.take(bytes.start, drop)?;
             rest.take(bytes.end, |(text, fate)| {
@@ -166,6 +171,7 @@ impl<'a> Pieces<'a> {
             narrow.extend(hunks.into_iter().map(|[old, new]| Undo {
                 bytes: bytes.start + new.start..bytes.start + new.end,
                 text: &text[old],
+                revision: *revision,
             }));
         }
         Some(narrow)
@@ -213,10 +219,16 @@ mod tests {
     fn history(texts: &[&str]) -> History {
         let step = |pair: &[&str]| Step {
             revision: Revision::default(),
-            undo: Some(vec![Splice { start: 0, end: pair[1].len(), text: pair[0].to_owned() }]),
+            undo: Some(vec![
+                Splice { start: 0, end: pair[1].len(), text: pair[0].to_owned() }.into(),
+            ]),
         };
         let steps = texts.windows(2).map(step).collect();
         History { from: 1, old: texts[0].to_owned(), new: texts[texts.len() - 1].to_owned(), steps }
+    }
+
+    fn redline(history: &History) -> Composed {
+        super::redline(history, &Names::default())
     }
 
     fn shown(history: &History) -> String {
@@ -243,7 +255,8 @@ mod tests {
     #[test]
     fn an_edit_inside_of_a_word_covers_the_word() {
         let mut history = history(&["the Lessor pays", "the Lessee pays"]);
-        history.steps[0].undo = Some(vec![Splice { start: 8, end: 10, text: "or".to_owned() }]);
+        history.steps[0].undo =
+            Some(vec![Splice { start: 8, end: 10, text: "or".to_owned() }.into()]);
         assert_eq!(shown(&history), "the [0-Lessor][0+Lessee] pays");
     }
 
@@ -252,7 +265,8 @@ mod tests {
         let mut history =
             history(&["1.1 Rent is due.\n1.2 Tax.", "1.1 Fees.\n1.2 Rent is now due.\n1.3 Tax."]);
         let text = "Rent is due.\n1.2".to_owned();
-        history.steps[0].undo = Some(vec![Splice { start: 4, end: history.new.len() - 5, text }]);
+        history.steps[0].undo =
+            Some(vec![Splice { start: 4, end: history.new.len() - 5, text }.into()]);
         let wanted = "[0+1.1 Fees.\n][0-1.1][0+1.2] Rent is [0+now ]due.\n[0-1.2][0+1.3] Tax.";
         assert_eq!(shown(&history), wanted);
     }

@@ -3,8 +3,10 @@
 use formats::export::Revision;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::TenantId;
-use protocol::documents::{Document, Splice, Version};
+use protocol::documents::markup::{Signature, SignedSplice, date_of};
+use protocol::documents::{Document, Version};
 use protocol::id::DocumentId;
+use protocol::people::User;
 use web::app::App;
 use web::error::Problem;
 use web::query::{Consistency, Order};
@@ -30,7 +32,7 @@ pub(super) struct History {
 pub(super) struct Step {
     pub(super) revision: Revision,
     /// The splices that give the text before. `None` if they were not read.
-    pub(super) undo: Option<Vec<Splice>>,
+    pub(super) undo: Option<Vec<SignedSplice>>,
 }
 
 impl History {
@@ -53,8 +55,7 @@ impl History {
         let mut reads = Vec::new();
         let authors = authors(app, tenant, &versions).await?;
         for mut version in versions.into_iter().rev() {
-            let display_name =
-                authors.get(&version.author).and_then(|user| user.display_name.clone());
+            let display_name = authors.get(&version.author).and_then(User::readable_name);
             version.remark.author_name = version.remark.author_name.or(display_name);
             room = room.and_then(|room| room.checked_sub(version.undo.map_or(0, |it| it.bytes)));
             reads.push(Box::pin(Step::read(app, tenant, version, room.is_some())));
@@ -62,6 +63,14 @@ impl History {
         reads.reverse();
         let steps = stream::iter(reads).buffered(BLOBS_AT_ONCE).try_collect().await?;
         Ok(Self { from, old, new, steps })
+    }
+
+    /// The authors of the accepted suggestions.
+    pub(super) fn signatures(&self) -> impl Iterator<Item = &Signature> {
+        self.steps
+            .iter()
+            .flat_map(|step| step.undo.iter().flatten())
+            .filter_map(|it| it.by.as_ref())
     }
 }
 
@@ -79,9 +88,7 @@ impl Step {
                 Some(content_of(version.document, app.system.blobs.of(tenant).json(undo).await)?)
             }
         };
-        // Word takes no fractions of a second.
-        let time = version.created_at.to_string();
-        let date = format!("{}Z", time.split('.').next().unwrap_or_default());
+        let date = date_of(version.created_at);
         let author = version.remark.author_name.unwrap_or(version.author);
         Ok(Self { revision: Revision { author, date, comment: version.remark.comment }, undo })
     }
