@@ -81,7 +81,7 @@ async fn get(
         content_of(document.id, app.system.blobs.of(caller.tenant).text(document.text.blob).await)?;
     let markup = stored::read(&app, caller.tenant, &document).await?;
     let by = Signature {
-        actor: caller.principal.actor(),
+        actor: caller.principal.name(),
         user: viewpoint.user_id(),
         ..Signature::default()
     };

@@ -12,7 +12,6 @@ use crate::documents::redline::{CHANGES_MAX, place};
 use crate::documents::{NUMBER_MAX, text};
 
 const MESSAGE_CHARS_MAX: usize = 10_000;
-const BODY_BYTES_MAX: usize = 8 << 20;
 
 request_schemas!(
     Suggestions = "NewSuggestions",
@@ -65,8 +64,6 @@ impl Additions {
 pub(super) struct Suggestions(pub(super) Additions);
 
 impl FromShape for Suggestions {
-    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
-
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let all = Additions::read(object, "suggestions", |one| {
             one.named("NewSuggestion").object(|object| {
@@ -86,8 +83,6 @@ impl FromShape for Suggestions {
 pub(super) struct Comments(pub(super) Additions);
 
 impl FromShape for Comments {
-    const BODY_BYTES_MAX: usize = BODY_BYTES_MAX;
-
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let all = Additions::read(object, "comments", |one| {
             one.named("NewComment").object(|object| {
@@ -114,8 +109,6 @@ pub(super) struct Decide {
 }
 
 impl FromShape for Decide {
-    const BODY_BYTES_MAX: usize = 1 << 20;
-
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let mut verdicts = BTreeMap::new();
         for (name, verdict, about) in [
