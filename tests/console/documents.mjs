@@ -41,7 +41,7 @@ async function preview(tab, old, replacement) {
 export async function redline(tab, old, replacement) {
   await preview(tab, old, replacement);
   await press(tab, 'Store 1 change');
-  await tab.getByText(/^Version \d+ with tracked changes/u).waitFor();
+  await tab.getByRole('heading', { name: 'Versions' }).waitFor();
   await tab.locator('ins').waitFor();
 }
 
@@ -61,7 +61,7 @@ test('a Word file is redlined, and comes back with tracked changes', () =>
     await upload(tab, 'Upload', { name: 'lease.docx', buffer: LEASE });
     await tab.getByRole('link', { name: 'lease.docx' }).click();
     await preview(tab, '30 days', 'three months');
-    await tab.getByLabel('Comment').fill('Too short.');
+    await tab.getByLabel('Note on the version').fill('Too short.');
     await tab.getByLabel('Author').fill('Buyer');
     await tab.locator('ins').waitFor();
     await press(tab, 'Store 1 change');
@@ -69,10 +69,12 @@ test('a Word file is redlined, and comes back with tracked changes', () =>
     await tab.locator('ins').waitFor();
     const shown = await textsOf(tab, 'h2, del, ins, th');
     assert.deepEqual(shown, ['Lease of Elm Court', '1. Notice', '30 days', 'three months', 'Item', 'Amount']);
+    await press(tab, 'Download');
     assert.deepEqual(await downloaded(tab, 'Original'), { name: 'lease.docx', buffer: LEASE });
     assert.match(String((await downloaded(tab, 'HTML')).buffer), /<ins[^>]*>three/u);
     const tracked = await downloaded(tab, 'Word file');
     assert.equal(tracked.name, 'lease-v1-v2.docx');
+    await press(tab, 'Close');
     // The reader of the server counts the tracked changes of the download.
     await upload(tab, 'Upload a version', tracked);
     await tab.getByText('open tracked changes are read as accepted: 1 insertion, 1 deletion').waitFor();

@@ -1,5 +1,5 @@
-// Writes the smallest Word file that has paragraphs and a table.
-import { crc32 } from 'node:zlib';
+// Writes the smallest Word file that has paragraphs and a table, and reads the parts of others.
+import { crc32, inflateRawSync } from 'node:zlib';
 
 const SCHEMAS = 'http://schemas.openxmlformats.org';
 const MAIN_TYPE = 'application/vnd.openxmlformats-officedocument.wordprocessingml.document.main+xml';
@@ -16,6 +16,15 @@ export function docx(blocks) {
     '_rels/.rels': `<Relationships xmlns="${SCHEMAS}/package/2006/relationships"><Relationship Id="r1" Type="${SCHEMAS}/officeDocument/2006/relationships/officeDocument" Target="word/document.xml"/></Relationships>`,
     'word/document.xml': `<w:document xmlns:w="${SCHEMAS}/wordprocessingml/2006/main"><w:body>${body.join('')}</w:body></w:document>`,
   });
+}
+
+/** The text of a part. The last place of its name is in the directory of the archive. */
+export function partOf(file, name) {
+  const entry = file.lastIndexOf(name) - 46;
+  const header = file.readUInt32LE(entry + 42);
+  const start = header + 30 + file.readUInt16LE(header + 26) + file.readUInt16LE(header + 28);
+  const data = file.subarray(start, start + file.readUInt32LE(entry + 20));
+  return String(file.readUInt16LE(entry + 10) ? inflateRawSync(data) : data);
 }
 
 const short = (...values) => Buffer.from(new Uint16Array(values).buffer);

@@ -488,10 +488,10 @@ test('an owner restricts a document, and its buttons follow each grant', async (
   await tab.getByRole('row', { name: `${NASTY} restricted` }).waitFor();
   const reads = await signedIn(reader, `documents/${id}`);
   await heading(reads, NASTY);
-  assert.deepEqual(await buttonsOf(reads), ['Ask']);
+  assert.deepEqual(await buttonsOf(reads), ['Ask', 'Download']);
   const writes = await signedIn(writer, `documents/${id}`);
   await heading(writes, NASTY);
-  assert.deepEqual(await buttonsOf(writes), ['Redline']);
+  assert.deepEqual(await buttonsOf(writes), ['Redline', 'Download']);
   await press(writes, 'Redline');
   await writes.getByLabel('Text to replace').fill('900');
   await writes.getByLabel('New text').fill('950');
