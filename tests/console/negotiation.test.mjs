@@ -286,6 +286,23 @@ test('drafts survive a reload and follow their words, and the tab has the title'
   await tab.waitForFunction(() => document.title === 'Lease · skep');
 });
 
+test('an edit of words that somebody has changed meanwhile is refused, and keeps its draft', async () => {
+  const path = await store('Rent is due monthly.');
+  await visit(path);
+  await mouse.select('monthly');
+  await press('Edit');
+  await field('New text').fill('weekly');
+  await cluster.call('PUT', `${path}/text`, { text: 'Rent is due yearly.' });
+  await press('Change the text');
+  await see('These words have changed.');
+  await inText('yearly').waitFor();
+  await mouse.select('yearly');
+  await press('Move your draft here');
+  await press('Change the text');
+  await sent();
+  assert.equal(await textOf(path), 'Rent is due weekly.');
+});
+
 test('signing out deletes the drafts, and a commenter suggests but does not decide', async () => {
   const user = await cluster.call('POST', '/v1/users', { email: 'client@example.com', role: 'viewer', password: PASSWORD });
   const path = await store('Rent is due monthly.');

@@ -1,17 +1,13 @@
 // The changes of a document as a whole: a new file, its title, its collection, and its deletion.
 import { call } from '../api.js';
-import { Field, ask, html, tell } from '../parts.js';
+import { Field, ask, html, tell, titleOf } from '../parts.js';
 import { mayDelete, mayOn } from '../people/access.js';
-import { isPlain } from '../session.js';
 import { withUpload } from '../upload.js';
 import { move } from './collections.js';
 import { Remark, remarkOf } from './redline.js';
 
 /** @import { Review } from '../markup/review.js' */
 /** @import { Stored } from '../pages/document.js' */
-
-/** @param {Stored} stored */
-export const titleOf = ({ id, title }) => title || (isPlain() ? 'Untitled' : id);
 
 /** Fails if the document has changed since it was read. @param {Review} review @param {string} route @param {object} body */
 export const write = ({ stored: { id, version }, reload }, route, body) =>
@@ -41,16 +37,20 @@ export function Filing({ review }) {
     await review.reload();
     tell(notice);
   };
-  const rename = () =>
-    ask('Rename the document', html`<${Field} label="Title" name="title" required defaultValue=${stored.title ?? ''} />`, {
-      act: 'Rename',
-      done: (/** @type {FormData} */ form) => change({ title: String(form.get('title')).trim() }, 'The document is renamed'),
-    });
+  const renameTo = (/** @type {string} */ title) => change({ title }, 'The document is renamed');
   const moveTo = (/** @type {string | null} */ collection) => change({ collection }, 'The document is moved');
-  return mayOn(stored, 'editor') && html`<span class="filing"><button type="button" class="link" onClick=${rename}>Rename</button>
+  return mayOn(stored, 'editor') && html`<span class="filing"><button type="button" class="link" onClick=${() => rename(stored, renameTo)}>Rename</button>
     ${mayDelete(stored) && html`<button type="button" class="link" onClick=${() => move(stored, moveTo)}>Move</button>
       <button type="button" class="link" onClick=${() => remove(stored)}>Delete</button>`}</span>`;
 }
+
+/** @param {Stored} stored @param {(title: string) => Promise<void>} save */
+export const rename = (stored, save) =>
+  ask(`Rename ${titleOf(stored)}`, html`<${Field} label="New title" name="title" maxlength="200" pattern=${'.*\\S.*'} required autocomplete="off"
+    defaultValue=${stored.title ?? ''} onFocus=${(/** @type {{ target: HTMLInputElement }} */ event) => event.target.select()} />`, {
+    act: 'Rename',
+    done: (/** @type {FormData} */ form) => save(String(form.get('title')).trim()),
+  });
 
 /** @param {Stored} stored */
 const remove = (stored) =>

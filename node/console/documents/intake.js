@@ -4,7 +4,6 @@ import { Sha256 } from '../hash.js';
 import { notesOf } from '../pages/document.js';
 import { html, some, tell, titleOf } from '../parts.js';
 import { withUpload } from '../upload.js';
-import { useEffect, useRef, useState } from '../vendor.js';
 
 /** @import { Row } from '../lists.js' */
 /** @typedef {{ file: File, collection?: string }} Upload */
@@ -66,26 +65,4 @@ export function Notes({ outcomes, add, remove }) {
         <button type="button" class="link" onClick=${() => remove(outcome)}>Skip it</button></p></li>`;
   });
   return lines.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the files</h2><ul>${lines}</ul></div>`;
-}
-
-/** Takes files that are dropped anywhere on the page. @param {{ collection: string, take: (files: File[]) => unknown }} props */
-export function Drop({ collection, take }) {
-  const [isOver, setOver] = useState(false);
-  const latest = useRef();
-  latest.current = take;
-  useEffect(() => {
-    const stop = new AbortController();
-    const follow = (/** @type {DragEvent} */ event) => {
-      if (!event.dataTransfer?.types.includes('Files') || document.querySelector('dialog[open]')) return;
-      event.preventDefault();
-      setOver(event.type === 'dragover' || Boolean(event.relatedTarget));
-      if (event.type !== 'drop') return;
-      const hasFolder = [...event.dataTransfer.items].some((item) => item.webkitGetAsEntry()?.isDirectory);
-      if (hasFolder) tell('Open the folder, and drop its files');
-      else latest.current([...event.dataTransfer.files]);
-    };
-    for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) addEventListener(type, follow, { signal: stop.signal });
-    return () => stop.abort();
-  }, []);
-  return isOver && html`<div class="drop-target">Drop the files to upload them${collection && ` to ${collection}`}</div>`;
 }

@@ -62,7 +62,7 @@ export function Sheet({ content, review, editSelection, done, children }) {
   const overlay = html`${selected && html`<${Floating} name="selected" span=${toShown(foreign, selected.range)}>
       ${mayWrite && html`<${Tools} review=${review} selected=${selected} draft=${draft} begin=${begin} />`}<//>`}
     ${draft && html`<${Floating} name="draft" span=${draftRange && toShown(foreign, draftRange)}>
-      <${Composer} review=${review} draft=${draft} setDraft=${setDraft} done=${done} /><//>`}`;
+      <${Composer} key=${draft.old} review=${review} draft=${draft} setDraft=${setDraft} done=${done} /><//>`}`;
   const pages = cited.length > 0 && html`<${Pages} id=${stored.id} version=${version} blocks=${cited} />`;
   return html`<div class="sheet"><${Text} content=${content} pages=${pages} active=${active} target=${target} press=${press} overlay=${overlay}
     finder=${html`<${Finder} text=${current} select=${find} />`}>${children}${changes?.length === 0 && html`<span class="quiet">The texts are equal.</span>`}<//></div>`;

@@ -41,12 +41,12 @@ export function Tools({ review, selected, draft, begin }) {
 async function store({ stored, send }, { action, version, range, old, replacement, text, internal }) {
   const common = { unit: 'utf16', if_version: version };
   if (action === 'comment') return send('comment', { ...common, comments: [{ range, old, text, internal }] });
-  if (replacement === old) throw new Problem({ detail: 'The new text is the same as the old one.' });
+  if (replacement === old) throw new Problem({ status: 409, detail: 'The new text is the same as the old one.' });
   const change = narrowed(range, old, replacement);
   if (action === 'suggest') return send('suggest', { ...common, suggestions: [{ ...change, ...(text.trim() && { comment: text, internal }) }] });
   const { documents: [result] } = await send('redline', { unit: 'utf16', documents: [{ id: stored.id, if_version: version, changes: [change] }] });
   if (result.reason === 'version_conflict') throw new Problem({ status: 412 });
-  if (result.reason) throw new Problem({ detail: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
+  if (result.reason) throw new Problem({ status: 409, detail: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
   return result;
 }
 

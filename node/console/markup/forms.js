@@ -1,24 +1,12 @@
 // What the forms of a document share: their requests, their errors in plain words, and the choice of who reads a comment.
 import { Problem, Unreachable } from '../api.js';
 import { Choice, html } from '../parts.js';
+import { inPlainWords } from '../plain.js';
 import { useRef, useState } from '../vendor.js';
 
 export const COMMENT_CHARACTERS_MAX = 10_000;
-/** @type {Record<number, string>} */
-const REASONS = {
-  403: 'Your role on this document does not allow this.',
-  404: 'The document was deleted, or is no longer shared with you.',
-  412: 'Somebody has just changed the document. Check the new text, and try again.',
-  429: 'A limit of your plan is reached. Try again later.',
-};
+const CHANGED = 'Somebody has just changed the document. Check the new text, and try again.';
 const AUDIENCES = [[true, 'Internal'], [false, 'For the other side']];
-
-/** @param {Error & { status?: number }} problem */
-export function inPlainWords(problem) {
-  const { status = 0, message } = problem;
-  if (problem instanceof Unreachable || status >= 500) return 'The server did not answer. Check whether this was saved, and try again.';
-  return REASONS[status] ?? `${message[0].toUpperCase()}${message.slice(1).replace(/\.?$/u, '.')}`;
-}
 
 /** Runs one request at a time. `alert` says why the last one has failed. */
 export function useRequest() {
@@ -32,7 +20,7 @@ export function useRequest() {
       await work();
     } catch (problem) {
       if (!(problem instanceof Problem || problem instanceof Unreachable)) throw problem;
-      setFailure(inPlainWords(problem));
+      setFailure('status' in problem && problem.status === 412 ? CHANGED : inPlainWords(problem));
     } finally {
       isBusy.current = false;
     }

@@ -1,8 +1,7 @@
 // Takes in the other side's Word file, by a button or by a drop on the page.
+import { Drop } from '../documents/drop.js';
 import { Field, Select, ask, html, tell, when } from '../parts.js';
 import { withUpload } from '../upload.js';
-import { useEffect, useRef, useState } from '../vendor.js';
-import { inPlainWords } from './forms.js';
 
 /** @import { Version } from '../documents/versions.js' */
 /** @import { Review } from './review.js' */
@@ -10,28 +9,9 @@ import { inPlainWords } from './forms.js';
 
 /** @param {Props} props */
 export function TheirFile(props) {
-  const isOver = useDrop((file) => receive(props, file));
+  const take = (/** @type {File[]} */ files) => (files.length === 1 ? receive(props, files[0]) : tell('Drop one file at a time'));
   return html`<button type="button" class="button main" onClick=${() => receive(props)}>Their file</button>
-    ${isOver && html`<p class="drop-hint">Drop their Word file to see its changes</p>`}`;
-}
-
-/** Whether a file is dragged over the page. @param {(file: File) => void} take */
-function useDrop(take) {
-  const [isOver, setOver] = useState(false);
-  const latest = useRef();
-  latest.current = take;
-  useEffect(() => {
-    const stop = new AbortController();
-    const follow = (/** @type {DragEvent} */ event) => {
-      if (!event.dataTransfer?.types.includes('Files') || document.querySelector('dialog[open]')) return;
-      event.preventDefault();
-      setOver(event.type === 'dragover' || Boolean(event.relatedTarget));
-      if (event.type === 'drop') latest.current(event.dataTransfer.files[0]);
-    };
-    for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) addEventListener(type, follow, { signal: stop.signal });
-    return () => stop.abort();
-  }, []);
-  return isOver;
+    <${Drop} hint="Drop their Word file to see its changes" take=${take} />`;
 }
 
 /** @param {Props} props @param {File} [dropped] */
@@ -45,9 +25,7 @@ function receive({ review, versions, done }, dropped) {
     const file = dropped ?? /** @type {File} */ (form.get('file'));
     if (!/\.docx$/iu.test(file.name)) throw new Error('Only a Word file (.docx) can be compared. Save it in that format, or use “Upload a version”.');
     const fields = { author: String(form.get('author')).trim() || undefined, base_version: Number(form.get('base') ?? versions[0].version) };
-    const { ids } = await withUpload(file, (id) => review.send('receiveRound', { file_id: id, ...fields })).catch((problem) => {
-      throw new Error(problem.status === 422 ? `This file cannot be compared: ${problem.errors?.[0]?.detail ?? problem.message}` : inPlainWords(problem));
-    });
+    const { ids } = await withUpload(file, (id) => review.send('receiveRound', { file_id: id, ...fields }));
     done();
     tell(ids.length ? `${file.name} is ready for review` : `${file.name} has no new changes or comments`);
   };

@@ -1,7 +1,7 @@
 // One document. `#/documents/ID` is its current text, `…/3` shows what version 3 changed, `…/1-3` the redline between two
 // versions, and `…/3/START/END` marks a place, counted in characters.
 import { call, may, session } from '../api.js';
-import { Filing, titleOf, uploadVersion, write } from '../documents/actions.js';
+import { Filing, uploadVersion, write } from '../documents/actions.js';
 import { useContent } from '../documents/content.js';
 import { openDownloads } from '../documents/downloads.js';
 import { searchOf } from '../documents/hits.js';
@@ -11,7 +11,7 @@ import { Compare, Versions, useView } from '../documents/versions.js';
 import { useDraft } from '../markup/drafts.js';
 import { Summary, Threads, focusText, useReview } from '../markup/review.js';
 import { TheirFile } from '../markup/rounds.js';
-import { Choice, Head, Loaded, attempt, html, some, tell, useData } from '../parts.js';
+import { Choice, Head, Loaded, attempt, html, some, tell, titleOf, useData } from '../parts.js';
 import { mayOn, share } from '../people/access.js';
 import { useEffect, useLayoutEffect, useRef, useState } from '../vendor.js';
 

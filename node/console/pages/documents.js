@@ -1,7 +1,9 @@
 // The documents of a tenant: their list, and the upload of files. `#/documents/ID` is one document.
 import { call, isPlain, may } from '../api.js';
+import { rename } from '../documents/actions.js';
 import { Names, Sizes, move, useCollections } from '../documents/collections.js';
-import { Drop, Notes, storeNew } from '../documents/intake.js';
+import { Drop } from '../documents/drop.js';
+import { Notes, storeNew } from '../documents/intake.js';
 import { Blank, Field, Head, Loaded, ask, html, n, tell, titleOf, useData, useSettled, when } from '../parts.js';
 import { mayDelete, mayOn, shareCollection } from '../people/access.js';
 import { manage, textOf } from '../people/common.js';
@@ -46,7 +48,7 @@ function List() {
   const mayWrite = may('documents:write');
   return html`<${Head} title="Documents" text=${mayWrite && 'Drop files on this page to upload them.'}>
       ${mayWrite && html`<button type="button" class="button main" onClick=${() => upload(query.collection, take)}>Upload</button>`}<//>
-    ${mayWrite && html`<${Drop} collection=${query.collection} take=${(files) => take(files, query.collection)} />`}
+    ${mayWrite && html`<${Drop} hint=${`Drop the files to upload them${query.collection && ` to ${query.collection}`}`} take=${(files) => take(files, query.collection)} />`}
     <${Notes} outcomes=${outcomes} add=${add} remove=${(outcome) => setOutcomes(outcomes.filter((one) => one !== outcome))} />
     <div class="row filters">${field('title', 'Title')}${field('collection', 'Collection', 'collections')}
       ${query.collection && manage('Share the collection', () => shareCollection(query.collection))}
@@ -82,13 +84,6 @@ function Table({ documents, pick, reload }) {
     ${!isPlain() && html`<th class="num">Characters</th>`}<th class="num">Changed</th><th><span class="sr">Actions</span></th></tr></thead>
     <tbody>${documents.map(row)}</tbody></table></div>`;
 }
-
-const rename = (stored, save) =>
-  ask(`Rename ${titleOf(stored)}`, html`<${Field} label="New title" name="title" maxlength="200" pattern=${'.*\\S.*'} required autocomplete="off"
-    defaultValue=${stored.title ?? ''} onFocus=${(event) => event.target.select()} />`, {
-    act: 'Rename',
-    done: (form) => save(textOf(form, 'title')),
-  });
 
 const upload = (chosen, take) =>
   ask('Upload documents', html`<${Field} label="Files: text, HTML, PDF, scans, office files, books, mail or tables" name="files" type="file" multiple required />

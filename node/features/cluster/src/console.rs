@@ -59,6 +59,7 @@ static FILES: &[(&str, &[u8])] = files![
     "documents/content.js",
     "documents/documents.css",
     "documents/downloads.js",
+    "documents/drop.js",
     "documents/hits.js",
     "documents/intake.js",
     "documents/original.js",
