@@ -22,7 +22,8 @@ export async function storeNew(files, collection) {
     const same = await duplicateOf(file).catch(() => undefined);
     outcomes.push(same ? { file, collection, same } : await store({ file, collection }));
   }
-  tell(`${some(outcomes.filter(({ stored }) => stored).length, 'document')} stored`);
+  const count = outcomes.filter(({ stored }) => stored).length;
+  tell(count > 0 ? `${some(count, 'document')} stored` : 'Nothing was stored. The notes say why');
   return outcomes;
 }
 

@@ -49,19 +49,21 @@ async function submit(shared, draft, form) {
   await addTyped(shared, draft);
   const users = draft.grantees.value.filter(({ kind }) => kind === 'user');
   const groups = draft.grantees.value.filter(({ kind }) => kind === 'group');
+  const hasNewUser = users.some(({ name }) => !access.grants.some(({ user }) => user === name));
   const body = {
     restricted: form.has('restricted'),
     grants: users.map(({ name, role }) => ({ user: name, role })),
     // During an upgrade, a cluster refuses even an empty list.
     groups: groups.length > 0 || access.groups?.length ? groups.map(({ name, role }) => ({ group: name, role })) : undefined,
-    notify: form.has('notify') || undefined,
+    notify: (hasNewUser && form.has('notify')) || undefined,
   };
   const { notified } = await save({ body, headers: { 'If-Match': `"${access.version}"` } }).catch((problem) => {
     const { pointer = '', detail = '' } = problem.errors?.[0] ?? {};
     const user = users[Number(/^\/grants\/(\d+)\/user$/u.exec(pointer)?.[1])];
     throw user ? new Error(explain(nameOf(user), detail, draft)) : problem;
   });
-  tell(notified ? `The access is saved, with ${some(notified, 'mail')} on the way` : 'The access is saved');
+  const mails = notified ? `, with ${some(notified, 'mail')} on the way` : ', but no mail was sent. Pass the link on yourself';
+  tell(`The access is saved${body.notify ? mails : ''}`);
 }
 
 /** Says why a user was refused, and offers the invitation of an unknown address. @param {string} name @param {string} detail @param {Draft} draft */
