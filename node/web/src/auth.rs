@@ -94,7 +94,7 @@ impl Principal {
     }
 
     /// The name in audits.
-    fn name(&self) -> String {
+    pub fn name(&self) -> String {
         match self {
             Self::ApiKey(key) => key.key_prefix.clone(),
             Self::User(token) => format!("user:{}", token.member().id.name),
