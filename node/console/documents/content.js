@@ -7,7 +7,7 @@ import { useMemo, useRef } from '../vendor.js';
 import { blockFinder, merge, readable, unitAt } from './blocks.js';
 
 /** @import { Review } from '../markup/review.js' */
-/** @import { Change, Stored as Block } from './blocks.js' */
+/** @import { Change, Label, Stored as Block } from './blocks.js' */
 /** @import { View } from './versions.js' */
 /** @typedef {ReturnType<typeof contentOf>} Content */
 
@@ -19,11 +19,12 @@ export function useContent({ review: { stored, threads, active }, view, isReview
   const data = useData((/** @type {AbortSignal} */ abort) => load(stored.id, view, abort), [view.from, view.to, view.place]);
   const loaded = data.value;
   const isFresh = loaded?.from === view.from && loaded.to === view.to && loaded.place === view.place;
+  const usual = useMemo(() => placesOf(isReview ? threads : []), [threads, isReview]);
+  // A long text takes a while to lay out, so only a suggestion that another one hides causes that.
+  const isHidden = usual.anchors.some((/** @type {Label} */ { thread }) => thread === active) && threads.some(({ id, changes }) => id === active && changes);
+  const places = useMemo(() => (isHidden ? placesOf(threads, active) : usual), [usual, isHidden && active]);
   const last = useRef();
-  last.current = useMemo(
-    () => (isFresh ? contentOf(loaded, placesOf(isReview ? threads : [], active), preview) : last.current),
-    [loaded, isFresh, threads, active, isReview, preview],
-  );
+  last.current = useMemo(() => (isFresh ? contentOf(loaded, places, preview) : last.current), [loaded, isFresh, places, preview]);
   return { ...data, value: data.problem ? undefined : last.current };
 }
 

@@ -1,6 +1,7 @@
 // One suggestion or comment beside the text, with its replies and decisions.
 import { ask, clock, day, html, tell } from '../parts.js';
 import { mayOn } from '../people/access.js';
+import { useMemo } from '../vendor.js';
 import { useDraft } from './drafts.js';
 import { Audience, COMMENT_CHARACTERS_MAX, Lines, useRequest } from './forms.js';
 import { isPending, kindOf } from './threads.js';
@@ -40,8 +41,10 @@ export function ThreadItem({ thread, review }) {
 }
 
 /** @param {Authored} props */
-const Byline = ({ author, created_at: time }) => html`<span class="byline"><b><bdi>${author}</bdi></b>
-  <span class="small quiet">${day(time) === day(Date.now()) ? clock(time).slice(0, 5) : day(time)}</span></span>`;
+function Byline({ author, created_at: time }) {
+  const date = useMemo(() => (day(time) === day(Date.now()) ? clock(time).slice(0, 5) : day(time)), [time]);
+  return html`<span class="byline"><b><bdi>${author}</bdi></b><span class="small quiet">${date}</span></span>`;
+}
 
 /** @param {{ old: string, replacement: string }} change */
 const ChangeLine = ({ old, replacement }) => html`<span dir="auto">
