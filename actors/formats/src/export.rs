@@ -19,6 +19,7 @@ mod markup;
 mod original;
 mod outcome;
 mod pack;
+mod pair;
 mod plain;
 mod plan;
 mod redline;
@@ -27,9 +28,11 @@ mod resolve;
 
 use serde::{Deserialize, Serialize};
 
+use self::comments::Selection;
 pub use self::exchange::{Basis, Comments, Message, Part, Proposal, Receive, Received, Thread};
 pub use self::html::page;
 pub use self::incoming::{receive, settled_text, untracked};
+use self::pair::Source;
 pub use self::redline::{Fate, Piece, Redline, Revision};
 use crate::error::ReadError;
 
@@ -90,24 +93,80 @@ impl Formatting {
     }
 }
 
-/// Writes the changes into `original`, or into a new file if that is empty or cannot take them. It has no limits on
-/// memory and time: files of users go through a [`Parser`](crate::process::Parser).
-pub fn docx(original: &[u8], mut export: Export) -> Result<Exported, ReadError> {
+/// Writes the changes into the old file, or into a new one if there is none or it cannot take them. `files` has the old
+/// file and then the new one. There are no limits on memory and time: files of users go through a
+/// [`Parser`](crate::process::Parser).
+pub fn docx(files: &[u8], mut export: Export) -> Result<Exported, ReadError> {
+    let selection = Selection::take(&mut export);
     let has_replaced = export.redline.replace_forbidden();
-    let original = original.get(..export.old.bytes).unwrap_or_default();
-    let write =
-        || formatted::write(&export.old.settled(original)?, export.old.numbers(), &export.redline);
-    let mut exported = match (!original.is_empty()).then(write) {
-        None => plain::write(&export.redline)?,
-        Some(Ok(exported)) => exported,
-        Some(Err(unfit)) => {
-            let note =
-                format!("the formatting, pictures and comments of the original are lost: {unfit}");
-            Exported { notes: vec![note], ..plain::write(&export.redline)? }
-        }
+    let (old, new) = files.split_at(export.old.bytes.min(files.len()));
+    let old = Source { file: old, basis: &export.old };
+    let writer = Writer { old, redline: &export.redline, selection };
+    let mut exported = match export.new.as_ref().filter(|_| !new.is_empty()) {
+        Some(basis) => writer.compared(Source { file: new, basis })?,
+        None => writer.redlined(&[])?,
     };
     if has_replaced {
         exported.notes.push("characters that a DOCX cannot hold are replaced by U+FFFD".to_owned());
     }
     Ok(exported)
+}
+
+/// The ways to write an export. Each falls back to the next.
+struct Writer<'a> {
+    old: Source<'a>,
+    redline: &'a Redline,
+    selection: Option<Selection>,
+}
+
+impl Writer<'_> {
+    fn compared(&self, new: Source<'_>) -> Result<Exported, ReadError> {
+        let compared = pair::write(self.old, new, self.redline);
+        compared.and_then(|it| self.commented(it, &[new.file, self.old.file])).or_else(|unfit| {
+            let is_readable = comments::read(new.file).is_ok();
+            let mut exported = self.redlined(if is_readable { new.file } else { &[] })?;
+            exported.formatting = exported.formatting.max(Formatting::Partial);
+            exported.notes.push(format!(
+                "only the text of the newer file is compared, so its tables, notes and formatting may be lost: {unfit}"
+            ));
+            Ok(exported)
+        })
+    }
+
+    /// The file `newer` contributes only its comments.
+    fn redlined(&self, newer: &[u8]) -> Result<Exported, ReadError> {
+        if self.old.file.is_empty() {
+            return self.plain(newer);
+        }
+        self.formatted(newer).or_else(|unfit| {
+            let mut exported = self.plain(newer)?;
+            exported.notes.push(format!(
+                "the formatting, pictures and comments of the original are lost: {unfit}"
+            ));
+            Ok(exported)
+        })
+    }
+
+    fn formatted(&self, newer: &[u8]) -> Result<Exported, Unfit> {
+        let file = self.old.basis.settled(self.old.file)?;
+        let mut exported = formatted::write(&file, self.old.basis.numbers(), self.redline)?;
+        if self.selection.is_none() {
+            exported.notes.extend(comments::note_on_copies(&file)?);
+        }
+        self.commented(exported, &[newer])
+    }
+
+    fn plain(&self, newer: &[u8]) -> Result<Exported, ReadError> {
+        let commented = self.commented(plain::write(self.redline)?, &[newer]);
+        commented.map_err(|unfit| {
+            ReadError::Crashed(format!("the export cannot take its comments: {unfit}"))
+        })
+    }
+
+    fn commented(&self, exported: Exported, files: &[&[u8]]) -> Result<Exported, Unfit> {
+        match &self.selection {
+            Some(selection) => selection.write(exported, files),
+            None => Ok(exported),
+        }
+    }
 }

@@ -8,10 +8,10 @@ use structure::diff::Hunk;
 
 use super::original::Original;
 use super::redline::{Fate, Redline, Side};
-use super::{Basis, Exported, Unfit, align, formatted, plain};
+use super::{Basis, Exported, Unfit, align, compare, formatted, plain};
 
 /// After this time, the rest of two texts counts as one change.
-const TIME_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// A DOCX without tracked changes.
 pub(super) type Materialized = Exported;
@@ -39,7 +39,7 @@ impl Basis {
     /// The file with the changes of a comparison decided.
     pub(super) fn settled<'a>(&self, file: &'a [u8]) -> Result<Cow<'a, [u8]>, Unfit> {
         match &self.accepted {
-            Some(_) => Err(Unfit::Unusual),
+            Some(accepted) => Ok(compare::settle(file, accepted)?.into()),
             None => Ok(file.into()),
         }
     }
@@ -102,7 +102,7 @@ fn adopt_numbers(
         span.source.start == 0 && span.token.is_some_and(|token| token.kind.is_counted())
     };
     let places: Vec<_> = spans.iter().filter(is_number).map(|span| span.bytes.clone()).collect();
-    let hunks = clauses::hunks(&original.text, new, deadline);
+    let hunks = clauses::renumbered(&original.text, new, deadline);
     let counted = original.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
     let mut text = String::new();
     let mut done = 0;

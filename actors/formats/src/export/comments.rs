@@ -1,9 +1,15 @@
 //! The comments of a DOCX: reads them, replaces them, or adds those of a redline's revisions.
 
+mod anchors;
+mod merge;
 mod places;
 mod read;
+mod splice;
+mod strip;
+mod write;
 
-pub(super) use self::read::{read, threads};
+pub(super) use self::merge::{Selection, note_on_copies};
+pub(super) use self::read::read;
 use super::markup::{DECLARATION, Marks, content};
 use super::pack::Draft;
 use super::redline::Fate;
@@ -20,6 +26,9 @@ pub(super) const MEDIA_TYPE: &str =
     "application/vnd.openxmlformats-officedocument.wordprocessingml";
 /// The counterpart of [`KINDS`] in the strict variant of the standard.
 const STRICT_KINDS: &str = "http://purl.oclc.org/ooxml/officeDocument/relationships";
+const CONTENT_TYPES: &str = "[Content_Types].xml";
+/// Stands between a comment and its words, if they are where Word allows no comment.
+const MARGIN: &str = "\nIn the header or footer: ";
 
 /// The entry with the comments of the entry `main`, if it links to one.
 pub(super) fn entry(draft: &Draft<'_>, main: &str) -> Result<Option<String>, ReadError> {
@@ -45,7 +54,7 @@ pub(super) fn add(
     }
     let name = match entry(draft, main)? {
         Some(name) => name,
-        None => declare(draft, main, namespace)?,
+        None => declare(draft, main, kinds(namespace), "comments")?,
     };
     let mut xml = String::new();
     for (&revision, id) in &marks.comments {
@@ -60,20 +69,22 @@ pub(super) fn add(
     append(draft, &name, &format!(r#"w:comments xmlns:w="{namespace}""#), &xml)
 }
 
-/// Adds the link and the media type of a new entry for comments, and returns its name.
-fn declare(draft: &mut Draft<'_>, main: &str, namespace: &str) -> Result<String, ReadError> {
-    let name = format!("{}comments.xml", &main[..folder_bytes(main)]);
-    let kinds = if namespace == WORD { KINDS } else { STRICT_KINDS };
-    let link = format!(
-        r#"<Relationship Id="skepComments" Type="{kinds}/comments" Target="comments.xml"/>"#
-    );
+/// Adds the link and the media type of a new entry, and returns its name. `kind` begins with `comments`.
+fn declare(
+    draft: &mut Draft<'_>,
+    main: &str,
+    kinds: &str,
+    kind: &str,
+) -> Result<String, ReadError> {
+    let name = format!("{}{kind}.xml", &main[..folder_bytes(main)]);
+    let id = kind.replace("comments", "skepComments");
+    let link = format!(r#"<Relationship Id="{id}" Type="{kinds}/{kind}" Target="{kind}.xml"/>"#);
     append(draft, &links_of(main), &format!(r#"Relationships xmlns="{LINKS}""#), &link)?;
     let part = format!("/{name}");
-    let types = draft.tree("[Content_Types].xml")?;
+    let types = draft.tree(CONTENT_TYPES)?;
     if !types.is_some_and(|it| it.top().all("Override").any(|it| it.has("PartName", &part))) {
-        let xml =
-            format!(r#"<Override PartName="{part}" ContentType="{MEDIA_TYPE}.comments+xml"/>"#);
-        append(draft, "[Content_Types].xml", &format!(r#"Types xmlns="{TYPES}""#), &xml)?;
+        let xml = format!(r#"<Override PartName="{part}" ContentType="{MEDIA_TYPE}.{kind}+xml"/>"#);
+        append(draft, CONTENT_TYPES, &format!(r#"Types xmlns="{TYPES}""#), &xml)?;
     }
     Ok(name)
 }
@@ -87,6 +98,10 @@ fn append(draft: &mut Draft<'_>, name: &str, new: &str, xml: &str) -> Result<(),
     let end = tag.split_ascii_whitespace().next().unwrap_or(tag);
     draft.entries.insert(name.to_owned(), format!("{DECLARATION}<{tag}>{old}{xml}</{end}>"));
     Ok(())
+}
+
+fn kinds(namespace: &str) -> &'static str {
+    if namespace == WORD { KINDS } else { STRICT_KINDS }
 }
 
 fn is_anchor(element: Element<'_>) -> bool {

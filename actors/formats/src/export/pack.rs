@@ -1,6 +1,6 @@
 //! A DOCX as an original and the entries that replace or join its own. The same entries give the same bytes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Write as _};
 
 use zip::result::ZipResult;
@@ -36,10 +36,15 @@ impl Draft<'_> {
 
     /// The archive. The other entries of the original are copied without unpacking them.
     pub(super) fn pack(&self) -> Result<Vec<u8>, ReadError> {
-        self.zip().map_err(|error| ReadError::damaged(FORMAT, error))
+        self.pack_without(&BTreeSet::new())
     }
 
-    fn zip(&self) -> ZipResult<Vec<u8>> {
+    /// The archive without some entries of the original.
+    pub(super) fn pack_without(&self, removed: &BTreeSet<String>) -> Result<Vec<u8>, ReadError> {
+        self.zip(removed).map_err(|error| ReadError::damaged(FORMAT, error))
+    }
+
+    fn zip(&self, removed: &BTreeSet<String>) -> ZipResult<Vec<u8>> {
         let options = SimpleFileOptions::default().last_modified_time(DateTime::DEFAULT);
         let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
         let mut remaining: BTreeMap<_, _> = self.entries.iter().collect();
@@ -48,6 +53,9 @@ impl Draft<'_> {
             for number in 0..original.len() {
                 let entry = original.by_index_raw(number)?;
                 let name = entry.name()?.into_owned();
+                if removed.contains(&name) {
+                    continue;
+                }
                 let Some(xml) = remaining.remove(&name) else {
                     zip.raw_copy_file(entry)?;
                     continue;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::docx::trace::Token;
 use crate::export::original::Original;
 use crate::export::{Unfit, align};
-use crate::xml::Element;
+use crate::xml::{Element, Tree};
 
 /// Bytes of the text that come from one token.
 pub(super) struct Place<'a> {
@@ -27,4 +27,14 @@ pub(super) fn of<'a>(original: &'a Original<'_>, text: &'a str) -> Result<Vec<Pl
 /// The indexes of an element and its descendants.
 pub(super) fn nodes(element: Element<'_>) -> Range<usize> {
     element.index()..element.descendants().last().unwrap_or(element).index() + 1
+}
+
+/// The elements around one, from its parent on.
+pub(super) fn ancestors<'a>(
+    tree: &'a Tree,
+    parents: &'a [u32],
+    node: usize,
+) -> impl Iterator<Item = Element<'a>> {
+    let parent = |node: &usize| Some(parents[*node] as usize).filter(|parent| *parent > 0);
+    std::iter::successors(parent(&node), parent).map(|node| tree.element(node))
 }

@@ -54,7 +54,7 @@ pub(in crate::export) fn threads(original: &Original<'_>) -> Result<Vec<Thread>,
                 is_resolved: states[index].is_resolved,
                 messages: vec![message(comment)],
             };
-            threads.insert(root, thread);
+            threads.insert(root, at_quote(thread, &original.text));
         }
     }
     Ok(threads.into_values().collect())
@@ -66,6 +66,19 @@ pub(super) fn linked_tree(original: &Original<'_>, kind: &str) -> Result<Option<
         Some(entry) => Ok(draft.tree(&entry)?),
         None => Ok(None),
     }
+}
+
+/// Returns a thread to the words in a header or a footer that an export has named in it.
+fn at_quote(mut thread: Thread, text: &str) -> Thread {
+    let first = &mut thread.messages[0].text;
+    if let Some((said, quote)) = first.rsplit_once(super::MARGIN) {
+        if let Some(start) = text.rfind(quote) {
+            thread.range = start..start + quote.len();
+        }
+        thread.quote = quote.to_owned();
+        first.truncate(said.len());
+    }
+    thread
 }
 
 fn states(comments: &[Element<'_>], extended: Option<&Tree>) -> Vec<State> {
@@ -157,8 +170,7 @@ fn marks(tree: &Tree) -> HashMap<String, Marks> {
 
 /// The indexes of the paragraph around an element, or else of the element.
 fn paragraph(tree: &Tree, parents: &[u32], node: usize) -> Range<usize> {
-    let parent = |node: &usize| Some(parents[*node] as usize).filter(|parent| *parent > 0);
-    let mut around = std::iter::successors(Some(node), parent).map(|it| tree.element(it));
+    let mut around = places::ancestors(tree, parents, node);
     around.find(|it| it.name() == "p").map_or(node..node, places::nodes)
 }
 

@@ -1,7 +1,9 @@
 //! Redlines as DOCX files and as pages. `[-old-]` and `{+new+}` mark the changes in a text.
 
 mod incoming;
+mod pairs;
 mod random;
+mod threads;
 
 use std::io::{Cursor, Read as _};
 
