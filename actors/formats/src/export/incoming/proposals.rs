@@ -8,7 +8,7 @@ use structure::diff::Hunk;
 
 use super::deadline;
 use super::edits::Edits;
-use super::places::{is_spacing, lines_around, mapped, reversed, widened};
+use super::places::{is_spacing, mapped, reversed, widened};
 use super::reading::{Reading, UNTRACKED};
 use crate::export::compare::Change;
 use crate::export::{Part, Proposal, Thread};
@@ -181,16 +181,18 @@ fn changed(old: &str, new: &Reading) -> Vec<Hunk> {
     let numbers = clauses::renumbered(old, &new.text, deadline());
     hunks.extend(numbers.into_iter().filter(|[_, number]| !new.is_counted(number)));
     hunks.sort_by_key(|[old, new]| [old.start, old.end, new.start]);
-    // Spacing beside another hunk may separate the words or lines of that one.
-    let is_alone = |index: usize| {
-        let lines = lines_around(old, &hunks[index][0]);
-        hunks[..index].last().is_none_or(|[before, _]| before.end < lines.start)
-            && hunks.get(index + 1).is_none_or(|[after, _]| after.start > lines.end)
+    // A phrase is one change, and spacing beside a hunk may separate the words or lines of that one.
+    let is_blank = |[from, to]: &Hunk| {
+        old[from.clone()].trim().is_empty() && new.text[to.clone()].trim().is_empty()
     };
-    let is_blank = |[from, to]: &Hunk| is_spacing(old, from, &new.text[to.clone()]);
-    if hunks.iter().all(is_blank) {
-        return Vec::new();
-    }
-    let kept = (0..hunks.len()).filter(|index| !(is_blank(&hunks[*index]) && is_alone(*index)));
-    kept.map(|index| hunks[index].clone()).collect()
+    hunks.dedup_by(|next, last| {
+        let gap = old.get(last[0].end..next[0].start).unwrap_or_default();
+        let is_joined = gap == " " || gap.trim().is_empty() && (is_blank(last) || is_blank(next));
+        if is_joined {
+            *last = [0, 1].map(|side| last[side].start..next[side].end);
+        }
+        is_joined
+    });
+    hunks.retain(|[from, to]| !is_spacing(old, from, &new.text[to.clone()]));
+    hunks
 }
