@@ -15,6 +15,7 @@ use tests::{Cluster, Options};
 use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, same, text};
 
 mod batches;
+mod clauses;
 mod commands;
 pub(crate) mod export;
 pub(crate) mod files;

@@ -70,6 +70,9 @@ pub enum Command {
         from: Option<u64>,
         /// The new version
         to: Option<u64>,
+        /// Leave out the clauses and notes that only get another number
+        #[arg(long)]
+        ignore_renumbering: bool,
     },
     /// Make the text of an earlier version the next version
     Restore {
@@ -191,8 +194,8 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 output.items(&lineage.steps, &["type", "job_id", "model", "output_sha256"])?;
             }
         }
-        Command::Diff { id, from, to } => {
-            Box::pin(diff::run(&client, &id, from, to, output)).await?
+        Command::Diff { id, from, to, ignore_renumbering } => {
+            Box::pin(diff::run(&client, &id, from, to, ignore_renumbering, output)).await?
         }
         Command::Restore { id, number } => {
             output.items(&[client.restore_document(&id, number).await?.body], FIELDS)?;

@@ -178,6 +178,17 @@ impl Client {
         .await
     }
 
+    /// Like [`Self::document_diff`], without the clauses and notes that only get another number.
+    pub async fn document_diff_ignoring_renumbering(
+        &self,
+        id: &str,
+        from: Option<u64>,
+        to: Option<u64>,
+    ) -> Reply<DocumentDiff> {
+        let call = Call::get(DOCUMENTS).segment(id).segment("diff");
+        self.json(call.query("from", from).query("to", to).query("numbers", Some("computed"))).await
+    }
+
     pub async fn restore_document(&self, id: &str, version: u64) -> Reply<StoredDocument> {
         self.json(write(
             Call::post(DOCUMENTS)

@@ -72,7 +72,7 @@ impl Desk {
     }
 
     /// Imports a text, and returns its id.
-    async fn document(&self, content: &str) -> Result<String> {
+    pub(super) async fn document(&self, content: &str) -> Result<String> {
         self.write("a.txt", content)?;
         text(&self.one("documents import a.txt").await?, "id")
     }

@@ -30,6 +30,7 @@ pub(super) async fn run(
     id: &str,
     from: Option<u64>,
     to: Option<u64>,
+    ignores_renumbering: bool,
     output: Output,
 ) -> Result<(), Failure> {
     // Both requests must mean the same versions, also if the document changes between them.
@@ -38,9 +39,13 @@ pub(super) async fn run(
         None => client.document_head(id).await?.version,
     };
     let from = from.unwrap_or_else(|| to.saturating_sub(1).max(1));
-    let changes = client.document_diff(id, Some(from), Some(to)).await?.body.changes;
+    let diff = if ignores_renumbering {
+        client.document_diff_ignoring_renumbering(id, Some(from), Some(to)).await?
+    } else {
+        client.document_diff(id, Some(from), Some(to)).await?
+    };
     let old = client.document(id, Some(from)).await?.body.text.unwrap_or_default();
-    Ok(print(&placed(&old, &changes), output)?)
+    Ok(print(&placed(&old, &diff.body.changes), output)?)
 }
 
 pub(super) fn print(changes: &[Placed<'_>], output: Output) -> std::io::Result<()> {

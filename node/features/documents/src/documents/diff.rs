@@ -1,17 +1,42 @@
-//! The redline that turns one text into another: lines first, then the words of changed lines. When the time is up,
+//! The redline that turns one text into another: clauses first, then the words of changed ones. When the time is up,
 //! the rest is replaced in larger pieces, which is still correct.
 
 use std::time::{Duration, Instant};
 
 use api::documents::{Replacement, TextRange};
 use protocol::documents::Unit;
-use structure::diff::hunks;
+use structure::clauses;
 
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 
+/// How a diff treats the numbers of clauses and the marks of notes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Numbers {
+    /// As any other text, so that the changes give the new text.
+    #[default]
+    Text,
+    /// Mere renumbering is left out.
+    Computed,
+}
+
+impl Numbers {
+    pub(super) const NAMES: [(&str, Self); 2] =
+        [("text", Self::Text), ("computed", Self::Computed)];
+}
+
 /// Neighbouring changes are joined if there are more than `changes_max`.
-pub(super) fn diff(old: &str, new: &str, unit: Unit, changes_max: usize) -> Vec<Replacement> {
-    let hunks = hunks(old, new, Instant::now() + TIME_LIMIT);
+pub(super) fn diff(
+    old: &str,
+    new: &str,
+    unit: Unit,
+    numbers: Numbers,
+    changes_max: usize,
+) -> Vec<Replacement> {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let hunks = match numbers {
+        Numbers::Text => clauses::hunks(old, new, deadline),
+        Numbers::Computed => clauses::changes(old, new, deadline),
+    };
     let mut changes = Vec::new();
     let mut byte = 0;
     let mut end = 0;
@@ -37,7 +62,8 @@ mod tests {
 
     #[test]
     fn an_amount_changes_as_a_whole() {
-        let changes = diff("Pay 100,000.50, now.", "Pay 50,000.50, now.", Unit::Char, 9);
+        let changes =
+            diff("Pay 100,000.50, now.", "Pay 50,000.50, now.", Unit::Char, Numbers::Text, 9);
         let words: Vec<_> = changes.iter().map(|it| (&*it.old, &*it.replacement)).collect();
         assert_eq!(words, [("100,000.50", "50,000.50")]);
     }
@@ -48,11 +74,13 @@ mod tests {
         for round in 0..1_000 {
             let [old, new]: [String; 2] = [round % 30, round % 23].map(|length| {
                 (0..length)
-                    .map(|_| ["a", "ö", " ", "😀", "\r\n"][random.random_range(0..5)])
+                    .map(|_| ["a", "ö", " ", "😀", "\r\n", "\n1. "][random.random_range(0..6)])
                     .collect()
             });
-            let (changes, mut text) =
-                (diff(&old, &new, Unit::Char, round % 7 + 1), old.chars().collect::<Vec<_>>());
+            let (changes, mut text) = (
+                diff(&old, &new, Unit::Char, Numbers::Text, round % 7 + 1),
+                old.chars().collect::<Vec<_>>(),
+            );
             assert!(changes.len() <= round % 7 + 1);
             for Replacement { range, old, replacement } in changes.iter().rev() {
                 let replaced = text.splice(range.start..range.end, replacement.chars());

@@ -28,6 +28,7 @@ use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Order, Page, Parameters, Query, Read, Segments};
 
 use super::blocks::{self, Structured};
+use super::diff::Numbers;
 use super::granted::Granted;
 use super::redline::CHANGES_MAX;
 use super::write::Request;
@@ -160,22 +161,25 @@ pub async fn version_page(
     Ok((Extension(rows.served), axum::Json(List::new(shown, next))).into_response())
 }
 
-/// Query of a diff: the two versions, and the unit of offsets.
+/// Query of a diff: the two versions, and the form of the changes.
 #[derive(Debug)]
 struct Compared {
     from: Option<u64>,
     to: Option<u64>,
     unit: Unit,
+    numbers: Numbers,
 }
 
 impl FromQuery for Compared {
     fn from_query(parameters: &mut Parameters<'_>) -> Option<Self> {
         let [from, to] = ["from", "to"].map(|name| parameters.integer(name, 1..=NUMBER_MAX));
         let unit = parameters.one_of("unit", &Unit::NAMES).unwrap_or_default();
+        let numbers = parameters.one_of("numbers", &Numbers::NAMES).unwrap_or_default();
         parameters.about("from", "The version before `to` if absent");
         parameters.about("to", "The current version if absent");
         parameters.about("unit", "The unit of offsets; `char` if absent");
-        Some(Self { from, to, unit })
+        parameters.about("numbers", "`computed` leaves out mere renumbering; `text` if absent");
+        Some(Self { from, to, unit, numbers })
     }
 }
 
@@ -187,7 +191,7 @@ async fn diff(
     app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Named,
-    Query(Compared { from, to, unit }): Query<Compared>,
+    Query(Compared { from, to, unit, numbers }): Query<Compared>,
 ) -> HttpResult {
     let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
     let viewpoint = caller.viewpoint(&app).await?;
@@ -199,7 +203,7 @@ async fn diff(
     let new = text_at(&app, caller.tenant, &document, to).await?.text;
     let bytes = old.len() + new.len();
     let (changes, _) =
-        compute(bytes, move || (super::diff::diff(&old, &new, unit, CHANGES_MAX), turn))
+        compute(bytes, move || (super::diff::diff(&old, &new, unit, numbers, CHANGES_MAX), turn))
             .await
             .map_err(internal)?;
     viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
