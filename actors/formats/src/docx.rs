@@ -1,6 +1,7 @@
 //! DOCX as Word shows it: the body, then its notes, headers and footers. All other text is hidden.
 
 mod body;
+mod margins;
 mod notes;
 mod numbering;
 mod styles;
@@ -10,6 +11,7 @@ use std::collections::HashMap;
 use std::io::{Read, Seek};
 
 use self::body::Body;
+pub(crate) use self::margins::MarginOrder;
 use self::notes::Notes;
 use self::numbering::Numbering;
 use self::styles::Styles;
@@ -65,8 +67,8 @@ pub(crate) fn read_traced(
     reader.package.content.show("body", lines);
     reader.read_notes("footnotes", sink, |body| &mut body.footnotes);
     reader.read_notes("endnotes", sink, |body| &mut body.endnotes);
-    reader.read_margins("header", sink);
-    reader.read_margins("footer", sink);
+    reader.read_margins("header", &document, sink);
+    reader.read_margins("footer", &document, sink);
     reader.package.content.hide(flow::UNMARKED, flow::trimmed(&reader.body.unmarked));
     *trace = reader.body.trace;
     trace.has_hidden_text = reader.body.review.hidden_runs > 0;
@@ -131,9 +133,14 @@ impl<R: Read + Seek> Reader<'_, R> {
     }
 
     /// Reads the headers or the footers. Sections often repeat them, so each text is shown once.
-    fn read_margins(&mut self, kind: &str, sink: &Sink<'_>) {
+    fn read_margins(&mut self, kind: &str, document: &Tree, sink: &Sink<'_>) {
+        let linked = self.entries(kind);
+        let entries = match self.body.trace.margin_order {
+            MarginOrder::Sections => margins::by_sections(&linked, document, &self.links),
+            MarginOrder::Links => linked,
+        };
         let mut seen = HashMap::new();
-        for entry in self.entries(kind) {
+        for entry in entries {
             let Some(tree) = self.package.open(&entry) else { continue };
             let lines = self.lines(&entry, &tree, sink, |body| body.lines(tree.top()));
             if let Some(earlier) = seen.get(&*lines) {

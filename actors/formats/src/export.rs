@@ -5,6 +5,7 @@ mod align;
 mod atoms;
 mod basis;
 mod blocks;
+mod cells;
 mod check;
 mod comments;
 mod compare;
@@ -23,8 +24,10 @@ mod pair;
 mod plain;
 mod plan;
 mod redline;
+mod references;
 mod render;
 mod resolve;
+mod typed;
 
 use serde::{Deserialize, Serialize};
 

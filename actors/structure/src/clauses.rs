@@ -120,6 +120,13 @@ impl<'a> Comparison<'a> {
 
     /// Pairs the lines that resemble each other.
     fn changed(&mut self, mut old: Range<usize>, mut new: Range<usize>) {
+        let bytes = self.bytes(&[old.clone(), new.clone()]);
+        let tabs = [0, 1].map(|side| self.texts[side][bytes[side].clone()].matches('\t').count());
+        let are_rows = self.lines[0][old.clone()].iter().all(|line| line.rest.contains('\t'));
+        // The same cells on more or fewer lines: a line break in a cell, and no new row.
+        if are_rows && tabs[0] > 0 && tabs[0] == tabs[1] && old.len() != new.len() {
+            return self.words(&bytes);
+        }
         let deadline = self.deadline;
         for line in old.clone().take_while(|_| Instant::now() < deadline) {
             let words: HashSet<_> = self.lines[0][line].rest.split_whitespace().collect();
@@ -154,11 +161,7 @@ impl<'a> Comparison<'a> {
     /// Lines without a counterpart. One clause in the place of another is still compared by its words.
     fn replace(&mut self, indexes: [Range<usize>; 2]) {
         let lines = [0, 1].map(|side| &self.lines[side][indexes[side].clone()]);
-        let bytes = [0, 1].map(|side| {
-            let start =
-                |at: usize| self.lines[side].get(at).map_or(self.texts[side].len(), |it| it.start);
-            start(indexes[side].start)..start(indexes[side].end)
-        });
+        let bytes = self.bytes(&indexes);
         match lines {
             [[], []] => {}
             [[old], [new]] if old.number == new.number => self.words(&bytes),
@@ -167,6 +170,14 @@ impl<'a> Comparison<'a> {
             }
             _ => self.hunks.push(bytes),
         }
+    }
+
+    fn bytes(&self, indexes: &[Range<usize>; 2]) -> Hunk {
+        [0, 1].map(|side| {
+            let start =
+                |at: usize| self.lines[side].get(at).map_or(self.texts[side].len(), |it| it.start);
+            start(indexes[side].start)..start(indexes[side].end)
+        })
     }
 
     fn words(&mut self, bytes: &Hunk) {

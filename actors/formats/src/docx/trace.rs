@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use super::MarginOrder;
 use crate::lines::Lines;
 use crate::xml::Element;
 
@@ -15,6 +16,7 @@ pub(crate) struct Trace {
     /// The entries that were read, beginning with the main one.
     pub(crate) parts: Vec<Part>,
     pub(crate) has_hidden_text: bool,
+    pub(crate) margin_order: MarginOrder,
 }
 
 /// An entry with text.
@@ -70,8 +72,8 @@ impl Kind {
 }
 
 impl Trace {
-    pub(crate) fn on() -> Self {
-        Self { is_on: true, ..Self::default() }
+    pub(crate) fn on(margin_order: MarginOrder) -> Self {
+        Self { is_on: true, margin_order, ..Self::default() }
     }
 
     pub(super) fn position(&self) -> usize {

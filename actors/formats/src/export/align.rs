@@ -5,6 +5,9 @@ use std::ops::Range;
 use crate::docx::trace::{Kind, Token};
 use crate::flow::is_shifted;
 
+/// Most white space that is searched for the borders of cells. A row has at most 63 cells, with two tokens each.
+const BLANKS_MAX: usize = 256;
+
 /// Bytes of the text, and their origin. The spans of a text follow each other without gaps.
 pub(super) struct Span<'a> {
     /// Empty for white space that the reader has trimmed.
@@ -26,7 +29,11 @@ struct Aligner<'a> {
 /// `None` if the tokens and the text differ in more than white space and notation.
 pub(super) fn spans<'a>(tokens: &'a [Token], text: &'a str) -> Option<Vec<Span<'a>>> {
     let mut aligner = Aligner { text, position: 0, spans: Vec::new(), is_after_styled: false };
-    for token in tokens {
+    for (index, token) in tokens.iter().enumerate() {
+        if aligner.has_typed(token, &tokens[index + 1..]) {
+            aligner.push(Some(token), 0..1, 1);
+            continue;
+        }
         for (offset, next) in token.text.char_indices() {
             let bytes = aligner.find(token, next)?;
             aligner.push(Some(token), offset..offset + next.len_utf8(), bytes);
@@ -37,6 +44,20 @@ pub(super) fn spans<'a>(tokens: &'a [Token], text: &'a str) -> Option<Vec<Span<'
 }
 
 impl<'a> Aligner<'a> {
+    /// Whether the text goes on with this tab or line break of a cell. It does where a version has typed it, while the
+    /// reader gives a space or nothing. The borders that follow must still find their own characters.
+    fn has_typed(&self, token: &Token, later: &[Token]) -> bool {
+        let rest = &self.text[self.position..];
+        let is_break = token.kind == Kind::Whole && matches!(&*token.text, "\t" | "\n");
+        if !token.is_in_row || !is_break || !rest.starts_with(&token.text) {
+            return false;
+        }
+        let blanks = later.iter().take(BLANKS_MAX).take_while(|it| it.text.trim().is_empty());
+        let borders = blanks.filter(|it| !it.is_in_row && it.text == token.text).count();
+        let shown = rest.chars().take(BLANKS_MAX).take_while(|sign| sign.is_whitespace());
+        shown.filter(|sign| token.text.starts_with(*sign)).count() > borders
+    }
+
     /// Moves to a character of a token, and returns the number of bytes that it has in the text.
     fn find(&mut self, token: &Token, wanted: char) -> Option<usize> {
         let is_styled = matches!(token.kind, Kind::Styled | Kind::Whole);

@@ -91,10 +91,11 @@ pub(super) fn atoms<'a>(pieces: &'a [Piece], old: &'a str, spans: &[Span<'a>]) -
         &old[span.bytes.clone()] == "\n" && span.token.is_none_or(|it| !it.kind.is_in_paragraph())
     };
     let ends = spans.iter().filter(is_end).map(|span| span.bytes.start).collect();
+    let items = by_lines(pieces, &ends, &between_rows(spans));
     let mut spans = spans.iter().filter(|span| !is_trimmed_end(span)).peekable();
     let mut atoms = Vec::new();
     let mut position = 0;
-    for (text, fate) in by_lines(pieces, &ends) {
+    for (text, fate) in items {
         if let Fate::Inserted(_) = fate {
             atoms.push(Atom::new(text, fate));
             continue;
@@ -116,9 +117,22 @@ pub(super) fn atoms<'a>(pieces: &'a [Piece], old: &'a str, spans: &[Span<'a>]) -
     atoms
 }
 
+/// The positions of the ends of those rows that another row follows.
+fn between_rows(spans: &[Span<'_>]) -> HashSet<usize> {
+    let is_between = |pair: &&[Span<'_>]| {
+        pair[0].token.is_some_and(|it| it.kind == Kind::RowEnd)
+            && pair[1].token.is_some_and(|it| it.is_in_row)
+    };
+    spans.windows(2).filter(is_between).map(|pair| pair[0].bytes.start).collect()
+}
+
 /// The pieces and a last line break. A change that stops before the end of a block is shifted to whole lines, so that
 /// "a break and a line" becomes a paragraph or a row of its own. `ends` has the positions of those ends in the old text.
-fn by_lines<'a>(pieces: &'a [Piece], ends: &HashSet<usize>) -> Vec<Item<'a>> {
+fn by_lines<'a>(
+    pieces: &'a [Piece],
+    ends: &HashSet<usize>,
+    between_rows: &HashSet<usize>,
+) -> Vec<Item<'a>> {
     let mut items: Vec<Item<'_>> = Vec::new();
     let mut deleted = Vec::new();
     let mut inserted: Vec<Item<'_>> = Vec::new();
@@ -144,7 +158,10 @@ fn by_lines<'a>(pieces: &'a [Piece], ends: &HashSet<usize>) -> Vec<Item<'a>> {
                 let is_whole = [&items, &deleted, &inserted]
                     .iter()
                     .all(|side| side.last().is_none_or(|(text, _)| text.ends_with('\n')));
-                let shifts = ends.contains(&position) && !is_whole;
+                let is_in_cell = between_rows.contains(&position)
+                    && first_deleted_end.is_none()
+                    && !inserted.iter().any(|(text, _)| text.contains('\t'));
+                let shifts = ends.contains(&position) && !is_whole && !is_in_cell;
                 position += text.len();
                 let firsts =
                     [first_deleted_end.take(), inserted.iter().position(|it| it.0 == "\n")];

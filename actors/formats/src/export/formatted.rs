@@ -13,7 +13,10 @@ use super::outcome::{Number, Outcome};
 use super::pack::Draft;
 use super::plan::Plan;
 use super::redline::{Fate, Piece, Redline, Side};
-use super::{Exported, Formatting, Unfit, align, check, comments, fields, labels, render, resolve};
+use super::{
+    Exported, Formatting, Unfit, align, cells, check, comments, fields, labels, render, resolve,
+    typed,
+};
 use crate::docx::trace::{Kind, Trace};
 
 pub(super) const ACCEPTED: &str = "the original has tracked changes of its own, which are accepted";
@@ -46,16 +49,17 @@ struct Tracked<'a> {
     widened: usize,
     is_renumbered: bool,
     has_orphans: bool,
+    has_typed: bool,
 }
 
 /// Brings a file up to the old text of a redline, and tracks its changes.
 pub(super) fn write(file: &[u8], numbers: Numbers, redline: &Redline) -> Result<Exported, Unfit> {
-    with_accepted(file, |original| write_into(original, numbers, redline))
+    with_accepted(file, &redline.text(Side::Old), |original| write_into(original, numbers, redline))
 }
 
 /// Brings a file up to a text, without tracking.
 pub(super) fn apply(file: &[u8], numbers: Numbers, text: &str) -> Result<Exported, Unfit> {
-    with_accepted(file, |mut original| {
+    with_accepted(file, text, |mut original| {
         let Some(untracked) = basis::difference(&mut original, numbers, text)? else {
             let notes = Vec::from_iter(original.trace.has_hidden_text.then(|| HIDDEN.to_owned()));
             return Ok(Exported {
@@ -71,15 +75,16 @@ pub(super) fn apply(file: &[u8], numbers: Numbers, text: &str) -> Result<Exporte
 
 fn with_accepted(
     file: &[u8],
+    text: &str,
     write: impl FnOnce(Original<'_>) -> Result<Exported, Unfit>,
 ) -> Result<Exported, Unfit> {
-    let original = Original::read(file)?;
+    let original = Original::read_like(file, text)?;
     // The texts of the versions have these changes accepted. Left open, they could be rejected into a text that no
     // version had.
     let Some(accepted) = resolve::accepted(&original)? else {
         return write(original);
     };
-    let settled = Original::read(&accepted)?;
+    let settled = Original::read_in(&accepted, original.trace.margin_order)?;
     if !check::lines(&settled.text).eq(check::lines(&original.text)) {
         return Err(Unfit::Unusual);
     }
@@ -98,31 +103,33 @@ fn write_into(
         return Ok(finish(tracked.draft.pack()?, &tracked, &first));
     };
     let before = track(&first, &untracked)?;
-    let mut second = Original::read(&before.accepted)?;
+    let mut second = Original::read_in(&before.accepted, first.trace.margin_order)?;
     // The old text may have other numbers than Word has counted by now, and the tokens must match it.
     let counted = second.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
     for (token, number) in counted.zip(&before.numbers) {
         token.text.replace_range(..token.text.trim_end().len(), &number.text);
     }
     let mut tracked = track(&second, redline)?;
+    tracked.has_typed |= before.has_typed;
     tracked.widened += before.widened;
     tracked.is_renumbered |= before.is_renumbered;
     Ok(finish(tracked.draft.pack()?, &tracked, &first))
 }
 
 fn finish(bytes: Vec<u8>, tracked: &Tracked<'_>, original: &Original<'_>) -> Exported {
-    let Tracked { widened, is_renumbered, has_orphans, .. } = *tracked;
+    let Tracked { widened, is_renumbered, has_orphans, has_typed, .. } = *tracked;
     let widening = format!(
         "Word cannot track some changes exactly, so more text is replaced and may look different (places: {widened})"
     );
     let notes = [
         (widened > 0, &*widening),
         (is_renumbered, "Word counts clauses and notes anew, so some numbers differ from the text"),
+        (has_typed, typed::NOTE),
         (has_orphans, "a note is deleted together with its mark, although the text still has it"),
         (original.trace.has_hidden_text, HIDDEN),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
-    let formatting = if widened > 0 { Formatting::Partial } else { Formatting::Kept };
+    let formatting = if widened > 0 || has_typed { Formatting::Partial } else { Formatting::Kept };
     Exported { bytes, formatting, notes: notes.collect() }
 }
 
@@ -133,23 +140,35 @@ fn track<'a>(original: &Original<'a>, redline: &Redline) -> Result<Tracked<'a>, 
     let has_orphans = atoms::delete_orphans(&mut atoms);
     let lines = blocks::lines(&atoms);
     let groups = atoms::groups(&atoms);
-    let crossing =
-        groups.iter().enumerate().filter(|(_, group)| crosses_cells(group) || is_emptied(group));
+    let crossing = groups
+        .iter()
+        .enumerate()
+        .filter(|(at, group)| cells::are_crossed(&groups, *at) || is_emptied(group));
     let mut widths: BTreeMap<_, _> = crossing.map(|(index, _)| (index, Width::Blocks)).collect();
     for attempt in 0..ATTEMPTS_MAX {
         let (plans, wanted) = plan(original, &lines, &groups, &widths);
         let draft = draft(original, redline, &plans)?;
         let accepted = resolve::file(&draft, Side::New, original.own)?;
-        let found = outcome(&accepted)?;
+        let mut trace = Trace::on(original.trace.margin_order);
+        let found = outcome(&accepted, &mut trace)?;
         let numbers_max = if attempt < PATIENT_ATTEMPTS { 1 } else { usize::MAX };
         let Some(wrong) = wanted.wrong_groups(&found, numbers_max) else {
-            if !check::has_text(&resolve::file(&draft, Side::Old, original.own)?, &original.text)? {
+            if !original.has_text_of(&resolve::file(&draft, Side::Old, original.own)?)? {
                 break;
             }
             let is_renumbered = wanted.renumbered(&found).next().is_some();
             let numbers = wanted.numbers;
             let widened = widths.keys().filter(|index| has_new_words(groups[**index])).count();
-            return Ok(Tracked { draft, accepted, numbers, widened, is_renumbered, has_orphans });
+            let has_typed = typed::has_more(&original.trace, &trace);
+            return Ok(Tracked {
+                draft,
+                accepted,
+                numbers,
+                widened,
+                is_renumbered,
+                has_orphans,
+                has_typed,
+            });
         };
         let mut has_widened = false;
         for index in wrong.into_iter().filter(|index| is_changed(groups[*index])) {
@@ -239,9 +258,8 @@ fn draft<'a>(
     Ok(draft)
 }
 
-fn outcome(file: &[u8]) -> Result<Outcome, Unfit> {
-    let mut trace = Trace::on();
-    let pieces = [Piece { text: check::text(file, &mut trace)?, fate: Fate::Kept }];
+fn outcome(file: &[u8], trace: &mut Trace) -> Result<Outcome, Unfit> {
+    let pieces = [Piece { text: check::text(file, trace)?, fate: Fate::Kept }];
     let text = format!("{}\n", pieces[0].text);
     let spans = align::spans(&trace.tokens, &text).ok_or(Unfit::Unusual)?;
     let mut outcome = Outcome::default();
@@ -260,17 +278,4 @@ fn has_new_words(group: &[Atom<'_>]) -> bool {
 /// Whether a numbered paragraph becomes an empty line, which must not keep the number.
 fn is_emptied(group: &[Atom<'_>]) -> bool {
     group.iter().any(|atom| atom.kind() == Some(Kind::Label)) && !has_new_words(group)
-}
-
-/// Whether a row stays, but not with the same cells. Word tracks only whole rows.
-fn crosses_cells(group: &[Atom<'_>]) -> bool {
-    let is_border = |atom: &Atom<'_>| matches!(atom.kind(), Some(Kind::CellEnd | Kind::RowEnd));
-    let changes_border = |atom: &Atom<'_>| match atom.fate {
-        Fate::Kept => false,
-        Fate::Deleted(_) => is_border(atom),
-        Fate::Inserted(_) => atom.text.contains(['\t', '\n']),
-    };
-    group.iter().any(is_border)
-        && group.iter().any(changes_border)
-        && group.iter().any(|atom| atom.fate.is_in(Side::New))
 }

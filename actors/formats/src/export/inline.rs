@@ -144,7 +144,10 @@ impl Inline<'_> {
             let has_label = atoms.get(index + 1).is_some_and(|next| next.count().is_some());
             let run = |content| Action::Insert { properties: properties.clone(), content };
             let action = match &*atom.text {
-                "\n" if is_divisible && (has_label || !is_numbered && !is_line_break) => {
+                "\n" if is_divisible
+                    && !token.is_in_row
+                    && (has_label || !is_numbered && !is_line_break) =>
+                {
                     Action::EndParagraph
                 }
                 // A new paragraph would get a number that the text does not have.

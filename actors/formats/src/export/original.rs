@@ -1,11 +1,19 @@
 //! A DOCX that is about to be changed: its text, the origin of that text, and the XML of its parts.
 
+use std::time::{Duration, Instant};
+
+use structure::clauses;
+
 use super::check;
 use super::markup::Own;
 use super::pack::Draft;
 use super::{Unfit, comments};
+use crate::docx::MarginOrder;
 use crate::docx::trace::{Token, Trace};
 use crate::xml::{Element, Tree, is_among};
+
+/// For each comparison that chooses the order of headers.
+const TIME_LIMIT: Duration = Duration::from_secs(1);
 
 /// Marks of tracked changes in properties. A copy of the properties must not repeat them.
 const MARKS: &str =
@@ -24,7 +32,29 @@ pub(super) struct Original<'a> {
 
 impl<'a> Original<'a> {
     pub(super) fn read(file: &'a [u8]) -> Result<Self, Unfit> {
-        let mut trace = Trace::on();
+        Self::read_in(file, MarginOrder::Sections)
+    }
+
+    /// Reads the headers and footers in the order that a stored text has. No version records it.
+    pub(super) fn read_like(file: &'a [u8], text: &str) -> Result<Self, Unfit> {
+        let original = Self::read(file)?;
+        let roots = original.trees.iter().flat_map(|tree| tree.top().children());
+        let margins = roots.filter(|it| is_among("hdr ftr", it.name())).count();
+        if original.text == text || margins < 2 {
+            return Ok(original);
+        }
+        let linked = Self::read_in(file, MarginOrder::Links)?;
+        let distance = |own: &str| -> usize {
+            let hunks = clauses::hunks(own, text, Instant::now() + TIME_LIMIT);
+            hunks.iter().map(|[from, to]| from.len() + to.len()).sum()
+        };
+        let is_nearer =
+            linked.text != original.text && distance(&linked.text) < distance(&original.text);
+        Ok(if is_nearer { linked } else { original })
+    }
+
+    pub(super) fn read_in(file: &'a [u8], order: MarginOrder) -> Result<Self, Unfit> {
+        let mut trace = Trace::on(order);
         let text = check::text(file, &mut trace)?;
         let draft = Draft { original: file, ..Draft::default() };
         let mut trees = Vec::new();
@@ -50,6 +80,12 @@ impl<'a> Original<'a> {
         let own = Own::above(last_id.unwrap_or(0).into());
         let parents = trees.iter().map(Tree::parents).collect();
         Ok(Self { file, text, trace, trees, parents, namespace, own })
+    }
+
+    /// Whether another file has the same text, as [`check::lines`] sees it.
+    pub(super) fn has_text_of(&self, other: &[u8]) -> Result<bool, Unfit> {
+        let text = check::text(other, &mut Trace::on(self.trace.margin_order))?;
+        Ok(check::lines(&text).eq(check::lines(&self.text)))
     }
 
     pub(super) fn element(&self, token: &Token) -> Element<'_> {

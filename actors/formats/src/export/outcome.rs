@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashSet};
 use super::atoms::{Atom, Count};
 use super::check;
 use super::redline::Side;
+use crate::docx::trace::Kind;
 
 /// Stands for a number. Texts have lost this character, because XML forbids it.
 const NUMBER: &str = "\u{ffff}";
@@ -28,10 +29,18 @@ pub(super) struct Number {
 impl Outcome {
     pub(super) fn push(&mut self, group: usize, atoms: &[Atom<'_>]) {
         self.last_group = group;
+        let is_row = atoms.iter().any(|atom| atom.kind() == Some(Kind::RowEnd));
         let mut text = String::new();
         for atom in atoms.iter().filter(|atom| atom.fate.is_in(Side::New)) {
             let Some(count) = atom.count() else {
-                text.push_str(&atom.text);
+                // The reader has spaces for the tabs and line breaks inside of a cell.
+                let is_in_cell =
+                    is_row && atom.is_inserted() || atom.token().is_some_and(|it| it.is_in_row);
+                text.extend(
+                    atom.text
+                        .chars()
+                        .map(|it| if is_in_cell && it.is_whitespace() { ' ' } else { it }),
+                );
                 continue;
             };
             let number = atom.text.trim_end();

@@ -1,8 +1,11 @@
 //! Redlines as DOCX files and as pages. `[-old-]` and `{+new+}` mark the changes in a text.
 
+mod cells;
 mod incoming;
+mod margins;
 mod pairs;
 mod random;
+mod references;
 mod threads;
 
 use std::io::{Cursor, Read as _};
