@@ -1,7 +1,7 @@
 //! Tells the number of a clause from an amount, a date or an initial. Its form cannot, so it must also be part of a
 //! count. In doubt it is no number, and a person sees its change.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 const NAMES: &str = "article section clause part chapter schedule annex appendix exhibit art. §";
 /// A figure before one of these words is a date or an amount.
@@ -9,6 +9,8 @@ const MEASURES: &str = "january february march april may june july august septem
     jan feb mar apr jun jul aug sep sept oct nov dec januar februar märz mai juni juli oktober dezember \
     percent per times x thousand million billion m bn hour hours day days week weeks month months year years \
     am pm kg km gb tb usd eur gbp chf euro euros dollar dollars pound pounds";
+/// A clause may begin with these words in lower case. Any other may be the unit of an amount.
+const OPENERS: &str = "the a an any all each either if where when it not no";
 const DIGITS_MAX: usize = 5;
 /// A larger number may be a year, unless the text has counted up to it.
 const UNCOUNTED_MAX: u32 = 99;
@@ -79,7 +81,7 @@ pub(super) fn of_lines(text: &str) -> Vec<Option<Number<'_>>> {
 
 /// `2.1` counts only under `2` or after `1.4`, and a bare `2` only in a text that has such levels.
 fn check_levels(numbers: &mut [Option<Number<'_>>]) {
-    let mut seen = HashSet::new();
+    let mut last = Vec::new();
     let mut chapter = 0;
     let mut last_bare = None;
     let mut has_bare_headings = false;
@@ -87,14 +89,14 @@ fn check_levels(numbers: &mut [Option<Number<'_>>]) {
         let reading = &number.readings[0];
         if let Some(&top) = reading.parents.first() {
             let is_first = reading.value == 1;
-            let has_parent = is_first && seen.contains(&reading.parents);
-            number.has_neighbour |= has_parent || is_first && chapter > 0;
+            let has_parent = is_first && last.contains(&reading.parents);
+            number.has_neighbour |= has_parent || is_first && chapter > 0 && top == chapter + 1;
             number.is_counted &= has_parent || top == chapter + u32::from(is_first);
             chapter = if number.is_counted { top } else { chapter };
             has_bare_headings |= is_first && last_bare == Some(top);
         }
         last_bare = reading.is_bare().then_some(reading.value);
-        seen.extend(number.readings.iter().map(|it| [&it.parents[..], &[it.value]].concat()));
+        last = number.readings.iter().map(|it| [&it.parents[..], &[it.value]].concat()).collect();
     }
     for number in numbers {
         number.take_if(|number| number.readings[0].is_bare() && !has_bare_headings);
@@ -122,11 +124,12 @@ impl<'a> Number<'a> {
         };
         let is_initial = one.is_uppercase() && after == ".";
         let is_sentence = |cell: &str| {
-            cell.split_whitespace().count() >= SENTENCE_WORDS_MIN
+            !rest.contains('\t') && cell.split_whitespace().count() >= SENTENCE_WORDS_MIN
                 || cell.trim_end().ends_with(['.', ';', ':'])
         };
         let is_doubtful = after.is_empty() || is_initial || reading.value > UNCOUNTED_MAX;
-        let begins_sentence = is_named || rest.split('\t').any(is_sentence);
+        let may_be_unit = is_lower && !is_among(OPENERS, word);
+        let begins_sentence = is_named || !may_be_unit && rest.split('\t').any(is_sentence);
         let number = Self {
             readings,
             is_doubtful,
@@ -148,7 +151,7 @@ impl<'a> Number<'a> {
         let both = [self, other];
         let is_in_count = if self.is_doubtful || other.is_doubtful {
             both.iter().any(|it| it.is_counted && it.has_neighbour)
-                && both.iter().all(|it| it.is_counted || it.has_neighbour || it.begins_sentence)
+                && both.iter().all(|it| it.has_neighbour || it.begins_sentence)
         } else {
             self.has_neighbour || other.has_neighbour
         };
