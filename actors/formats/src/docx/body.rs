@@ -186,6 +186,7 @@ impl Body {
         let is_counted =
             !is_deleted && !((is_continued || ends_section) && paragraph.flow.is_blank());
         let label = if is_counted { self.numbering.next(look, style.as_deref()) } else { None };
+        self.trace.count(element, self.numbering.counted.take());
         if let Some(label) = label.filter(|_| paragraph.label.is_none()) {
             self.trace.mark(start, Kind::Label, element, &label);
             paragraph.label = Some(label);

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use super::styles::{Look, Styles, is_on, value};
+use super::trace::ListItem;
 use crate::numerals::{self, Counters, LABEL_CHARS_MAX, LEVELS};
 use crate::xml::Element;
 
@@ -12,6 +13,8 @@ pub(super) struct Numbering {
     lists: HashMap<u32, List>,
     /// The counters by definition, because the lists of one definition continue each other.
     counters: HashMap<u32, Counters>,
+    /// The paragraph that was counted last.
+    pub(super) counted: Option<ListItem>,
 }
 
 type Levels = HashMap<usize, Level>;
@@ -67,6 +70,8 @@ impl Numbering {
         };
         let depth = look.level.or_else(|| (0..LEVELS).find(has_style)).unwrap_or(0);
         let own = level(depth)?;
+        self.counted =
+            Some(ListItem { list: look.list?, definition: list.definition, level: depth });
         let start = |depth: usize| level(depth).map_or(1, |found| found.start);
         let counters = self.counters.entry(list.definition).or_default();
         counters.count(depth, start);

@@ -1,6 +1,7 @@
 //! The origin in the XML of each piece of a DOCX's text. The reader records it as it goes, so an export that changes
 //! the XML cannot disagree with the reader about it.
 
+use std::collections::HashMap;
 use std::ops::Range;
 
 use super::MarginOrder;
@@ -17,6 +18,10 @@ pub(crate) struct Trace {
     pub(crate) parts: Vec<Part>,
     pub(crate) has_hidden_text: bool,
     pub(crate) margin_order: MarginOrder,
+    /// The tokens of the parts that repeat an earlier one.
+    pub(crate) repeated: Vec<Token>,
+    /// Those of the part that is being read.
+    items: HashMap<usize, ListItem>,
 }
 
 /// An entry with text.
@@ -24,6 +29,16 @@ pub(crate) struct Part {
     pub(crate) entry: String,
     /// The earlier part with the same text, which is shown only once.
     pub(crate) repeats: Option<usize>,
+    /// The paragraphs that are counted, by [`Element::index`].
+    pub(crate) items: HashMap<usize, ListItem>,
+}
+
+/// The place of a paragraph in a list, whether its style or its own properties give it.
+#[derive(Clone, Copy)]
+pub(crate) struct ListItem {
+    pub(crate) list: u32,
+    pub(crate) definition: u32,
+    pub(crate) level: usize,
 }
 
 /// A piece of text, and the element that it comes from.
@@ -114,15 +129,24 @@ impl Trace {
         }
     }
 
+    pub(super) fn count(&mut self, paragraph: Element<'_>, item: Option<ListItem>) {
+        self.items.extend(item.filter(|_| self.is_on).map(|item| (paragraph.index(), item)));
+    }
+
     pub(super) fn end_part(&mut self, entry: &str) {
-        self.parts.push(Part { entry: entry.to_owned(), repeats: None });
+        self.parts.push(Part {
+            entry: entry.to_owned(),
+            repeats: None,
+            items: std::mem::take(&mut self.items),
+        });
     }
 
     /// Records that the last part is left out, because it repeats an earlier one.
     pub(super) fn repeat(&mut self, earlier: usize) {
         let last = self.parts.len() - 1;
         self.parts[last].repeats = Some(earlier);
-        self.tokens.truncate(self.tokens.partition_point(|token| token.part < last));
+        let start = self.tokens.partition_point(|token| token.part < last);
+        self.repeated.extend(self.tokens.drain(start..));
     }
 
     fn insert(&mut self, position: usize, kind: Kind, element: Element<'_>, text: &str) {

@@ -1,12 +1,45 @@
 //! Compares two DOCX files, and writes the older one with the differences as tracked changes. Invariant: a result is
 //! returned only after it read as the newer file with its changes accepted, and as the older one with them rejected.
 
+mod definitions;
+mod ledger;
+mod looks;
+mod margins;
+mod moves;
+mod notes;
+mod output;
+mod package;
+mod pairs;
+mod places;
+mod reading;
+mod runs;
+mod script;
+mod settle;
+mod source;
+mod story;
+#[cfg(test)]
+mod tests;
+mod units;
+mod words;
+mod write;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use structure::diff::Hunk;
 
+use self::output::Output;
+use self::reading::Reading;
+pub(super) use self::settle::settle;
+use self::source::Source;
+use super::original::Original;
 use super::{Formatting, Revision, Unfit};
+
+/// The index of the older file in each pair, as in a [`Hunk`].
+const OLD: usize = 0;
+const NEW: usize = 1;
+const SIDES: [usize; 2] = [OLD, NEW];
+const ATTEMPTS_MAX: usize = 6;
 
 /// Who made the changes. Each number is an index of `revisions`.
 #[derive(Clone, Debug, Default)]
@@ -37,12 +70,63 @@ pub(super) struct Change {
     pub(super) parts: Vec<Hunk>,
 }
 
-/// Compares files that have no tracked changes.
-pub(super) fn compare(_old: &[u8], _new: &[u8], _credits: &Credits) -> Result<Compared, Unfit> {
-    Err(Unfit::Unusual)
+/// What a comparison tracks beyond the words. It grows until the result passes its check.
+#[derive(Default)]
+struct Attempt {
+    /// Whether each end of a section must be where the new file has it. Programs shift them when they save.
+    tracks_sections: bool,
+    /// The definitions of the new file whose paragraphs count differently in the lists of the old one.
+    new_lists: BTreeSet<u32>,
 }
 
-/// A comparison with these changes accepted, and all others rejected.
-pub(super) fn settle(_file: &[u8], _accepted: &BTreeSet<u32>) -> Result<Vec<u8>, Unfit> {
-    Err(Unfit::Unusual)
+/// Compares files that have no tracked changes.
+pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compared, Unfit> {
+    let old = super::comments::replace(old, &[])?;
+    let files = [Original::read(&old)?, Original::read(new)?];
+    if files[OLD].namespace != files[NEW].namespace {
+        return Err(Unfit::Unusual);
+    }
+    let sources = [Source::read(&files[OLD])?, Source::read(&files[NEW])?];
+    let [old, new] = files.each_ref().map(Reading::of);
+    let credits = credits.sorted();
+    let mut attempt =
+        Attempt { tracks_sections: old.sections != new.sections, ..Attempt::default() };
+    for _ in 0..ATTEMPTS_MAX {
+        let compared = Output::write(sources.each_ref(), &credits, &attempt)?;
+        let result = Original::read(&compared.bytes)?;
+        let accepted = read(&result, &compared.changes)?;
+        if !new.has_words_of(&accepted) || new.sections != accepted.sections {
+            if std::mem::replace(&mut attempt.tracks_sections, true) {
+                break;
+            }
+            continue;
+        }
+        let miscounted = new.miscounted(&accepted);
+        if miscounted.is_empty() {
+            let rejected = read(&result, &[])?;
+            let is_old = old.has_words_of(&rejected) && old.miscounted(&rejected).is_empty();
+            return if is_old { Ok(compared) } else { Err(Unfit::Unreachable) };
+        }
+        if miscounted.is_subset(&attempt.new_lists) {
+            break;
+        }
+        attempt.new_lists.extend(miscounted);
+    }
+    Err(Unfit::Unreachable)
+}
+
+fn read(result: &Original<'_>, accepted: &[Change]) -> Result<Reading, Unfit> {
+    let file = settle::settled(result, &accepted.iter().map(|change| change.id).collect())?;
+    Ok(Reading::of(&Original::read(&file)?))
+}
+
+impl Credits {
+    fn sorted(&self) -> Self {
+        let mut sorted = self.clone();
+        for ranges in [&mut sorted.deleted, &mut sorted.inserted] {
+            ranges.retain(|(range, _)| !range.is_empty());
+            ranges.sort_by_key(|(range, _)| range.start);
+        }
+        sorted
+    }
 }

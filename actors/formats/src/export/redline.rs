@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// A longer run of letters is no word, and a change in it stays as narrow as it is.
 const WORD_CHARS_MAX: usize = 40;
 /// The scripts from Thai to Khmer and those of East Asia put no spaces between words.
-const UNSPACED: [std::ops::RangeInclusive<char>; 3] =
+pub(super) const UNSPACED: [std::ops::RangeInclusive<char>; 3] =
     ['\u{e00}'..='\u{109f}', '\u{1780}'..='\u{17ff}', '\u{2e80}'..='\u{9fff}'];
 
 /// An old and a new text.

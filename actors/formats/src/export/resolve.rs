@@ -15,8 +15,8 @@ const RECORDS: &str = "rPrChange pPrChange sectPrChange tblPrChange tblPrExChang
     moveToRangeEnd";
 
 struct Resolver {
-    /// The names of the marks whose content goes away.
-    dropped: &'static str,
+    /// The sorted indexes of those among `marks` that are rejected.
+    rejected: Vec<usize>,
     /// The sorted indexes of the marks to resolve.
     marks: Vec<usize>,
 }
@@ -30,8 +30,9 @@ pub(super) fn file(draft: &Draft<'_>, side: Side, own: Own) -> Result<Vec<u8>, R
             matches!(element.name(), "ins" | "del")
                 && element.number("id").is_some_and(|id| own.has(id))
         };
-        let marks = tree.top().descendants().filter(is_own).map(Element::index).collect();
-        let resolver = Resolver { dropped: if side == Side::Old { "ins" } else { "del" }, marks };
+        let marks: Vec<_> = tree.top().descendants().filter(is_own).map(Element::index).collect();
+        let rejected = if side == Side::Old { marks.clone() } else { Vec::new() };
+        let resolver = Resolver { rejected, marks };
         resolved.entries.insert(name.clone(), resolver.xml(&tree));
     }
     resolved.pack()
@@ -40,15 +41,19 @@ pub(super) fn file(draft: &Draft<'_>, side: Side, own: Own) -> Result<Vec<u8>, R
 /// The original with its own tracked changes accepted; `None` if it has none.
 pub(super) fn accepted(original: &Original<'_>) -> Result<Option<Vec<u8>>, ReadError> {
     let mut resolved = Draft { original: original.file, ..Draft::default() };
-    let is_mark = |it: &Element<'_>| is_among(CHANGES, it.name()) || is_among(RECORDS, it.name());
     for (part, tree) in original.trace.parts.iter().zip(&original.trees) {
-        let marks: Vec<_> = tree.top().descendants().filter(is_mark).map(Element::index).collect();
-        if !marks.is_empty() {
-            let resolver = Resolver { dropped: "del moveFrom", marks };
-            resolved.entries.insert(part.entry.clone(), resolver.xml(tree));
-        }
+        resolved.entries.extend(decided(tree, |_| true).map(|xml| (part.entry.clone(), xml)));
     }
     (!resolved.entries.is_empty()).then(|| resolved.pack()).transpose()
+}
+
+/// An entry with each of its changes accepted or rejected; `None` if it has none. Of all formatting, only that of
+/// paragraphs can be rejected.
+pub(super) fn decided(tree: &Tree, is_accepted: impl Fn(Element<'_>) -> bool) -> Option<String> {
+    let is_mark = |it: &Element<'_>| is_among(CHANGES, it.name()) || is_among(RECORDS, it.name());
+    let marks: Vec<_> = tree.top().descendants().filter(is_mark).map(Element::index).collect();
+    let rejected = marks.iter().copied().filter(|mark| !is_accepted(tree.element(*mark))).collect();
+    (!marks.is_empty()).then(|| Resolver { rejected, marks }.xml(tree))
 }
 
 impl Resolver {
@@ -90,18 +95,30 @@ impl Resolver {
         if !element.has_any(&self.marks) {
             return xml.push_str(element.source());
         }
+        if let Some(record) = element.child("pPrChange").filter(|it| self.is_rejected(*it)) {
+            return self.push_restored(element, record, xml);
+        }
         let is_record = self.is_own(element) && is_among(RECORDS, element.name());
-        if is_record || self.is_dropped(element) || self.is_dropped_row(element) {
+        if is_record
+            || self.is_dropped(element)
+            || self.is_dropped_row(element)
+            || self.is_emptied(element)
+        {
             return;
         }
         if self.is_own(element) {
             let mut content = String::new();
             self.push_children(element, &mut content);
             let content = content.replace("<w:delText", "<w:t").replace("</w:delText", "</w:t");
-            return xml.push_str(&content);
+            return xml.push_str(
+                &content
+                    .replace("<w:delInstrText", "<w:instrText")
+                    .replace("</w:delInstrText", "</w:instrText"),
+            );
         }
         let is_gone = |child: Element<'_>| {
-            matches!(child.name(), "tblPr" | "tblGrid") || self.is_dropped_row(child)
+            child.name() != "tr" && child.all("tr").all(|row| self.is_dropped_row(row))
+                || self.is_dropped_row(child)
         };
         if element.name() != "tbl" || !element.children().all(is_gone) {
             xml.extend(["<", element.tag(), ">"]);
@@ -110,12 +127,39 @@ impl Resolver {
         }
     }
 
+    /// The properties that a paragraph had before a change.
+    fn push_restored(&self, properties: Element<'_>, record: Element<'_>, xml: &mut String) {
+        xml.push_str("<w:pPr>");
+        xml.extend(record.children().flat_map(Element::children).map(Element::source));
+        properties
+            .children()
+            .filter(|it| is_among("rPr sectPr", it.name()))
+            .for_each(|it| self.push(it, xml));
+        xml.push_str("</w:pPr>");
+    }
+
+    /// Whether a link or a content control loses all its content.
+    fn is_emptied(&self, element: Element<'_>) -> bool {
+        let is_gone = |it: Element<'_>| {
+            it.name().ends_with("Pr")
+                || self.is_dropped(it)
+                || self.is_dropped_row(it)
+                || self.is_emptied(it)
+        };
+        is_among("hyperlink sdt sdtContent", element.name()) && element.children().all(is_gone)
+    }
+
+    fn is_rejected(&self, mark: Element<'_>) -> bool {
+        self.rejected.binary_search(&mark.index()).is_ok()
+    }
+
     fn is_own(&self, element: Element<'_>) -> bool {
         self.marks.binary_search(&element.index()).is_ok()
     }
 
     fn is_dropped(&self, element: Element<'_>) -> bool {
-        is_among(self.dropped, element.name()) && self.is_own(element)
+        let dropped = if self.is_rejected(element) { "ins moveTo" } else { "del moveFrom" };
+        self.is_own(element) && is_among(dropped, element.name())
     }
 
     fn is_dropped_row(&self, row: Element<'_>) -> bool {

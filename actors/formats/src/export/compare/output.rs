@@ -1,0 +1,130 @@
+//! The state that all stories of a comparison share while they are written.
+
+use std::collections::{HashMap, HashSet};
+
+use super::definitions::Definitions;
+use super::ledger::Ledger;
+use super::package::{Package, document};
+use super::script::Script;
+use super::settle::CHANGES_MAX;
+use super::source::Source;
+use super::write::Writer;
+use super::{Attempt, Compared, Credits, NEW, OLD, looks};
+use crate::export::{Formatting, Unfit};
+use crate::xml::{Element, is_among};
+
+pub(super) struct Output<'a> {
+    pub(super) sources: [&'a Source<'a>; 2],
+    pub(super) ledger: Ledger<'a>,
+    pub(super) definitions: Definitions<'a>,
+    pub(super) package: Package<'a>,
+    /// The references to headers and footers for each `sectPr` of the body, by its index.
+    pub(super) references: [HashMap<usize, String>; 2],
+    /// A last `sectPr` for an old file that has none.
+    pub(super) last_section: String,
+    /// The ids of the bookmarks that only the new file has.
+    pub(super) bookmarks: HashSet<String>,
+    /// Is added to the ids of new notes and bookmarks.
+    pub(super) offset: i64,
+}
+
+impl<'a> Output<'a> {
+    /// A comparison that is not checked yet.
+    pub(super) fn write(
+        sources: [&'a Source<'a>; 2],
+        credits: &'a Credits,
+        attempt: &'a Attempt,
+    ) -> Result<Compared, Unfit> {
+        let mut ledger = Ledger::new(credits, attempt);
+        let parts = sources.map(|source| &source.parts[0]);
+        let body = Script::new(parts, parts.map(|part| part.root.child("body")), None, &mut ledger);
+        let elements = sources[OLD].parts.iter().flat_map(|part| part.root.descendants());
+        let ids = elements
+            .filter(|it| is_among("footnote endnote bookmarkStart", it.name()))
+            .filter_map(|it| it.number::<i32>("id"));
+        let mut output = Self {
+            sources,
+            ledger,
+            definitions: Definitions::new(sources, &body, attempt),
+            package: Package::new(sources[OLD].original.file, sources[NEW].original.file),
+            references: Default::default(),
+            last_section: String::new(),
+            bookmarks: new_bookmarks(&body),
+            offset: i64::from(ids.max().unwrap_or(0)) + 1,
+        };
+        output.notes(&body, "footnote");
+        output.notes(&body, "endnote");
+        output.margins(&body)?;
+        let content = output.writer(&body, parts[OLD].entry).children(OLD, parts[OLD].root);
+        output
+            .package
+            .draft
+            .entries
+            .insert(parts[OLD].entry.to_owned(), document(&parts.map(|part| part.root), &content));
+        output.finish()
+    }
+
+    pub(super) fn writer<'w>(
+        &'w mut self,
+        script: &'w Script<'a>,
+        entry: &'w str,
+    ) -> Writer<'w, 'a> {
+        self.ledger.untracked.extend(looks::differences(script, &self.definitions.styles));
+        Writer { output: self, script, entry, opened: HashSet::new(), moves: Default::default() }
+    }
+
+    fn finish(mut self) -> Result<Compared, Unfit> {
+        let Ledger { places, changes, untracked, replaces_objects, .. } = self.ledger;
+        if changes.keys().any(|id| *id >= CHANGES_MAX) {
+            return Err(Unfit::Unreachable);
+        }
+        let mut parts = places.parts(self.sources.map(|source| &*source.original.text));
+        let mut changes: Vec<_> = changes.into_values().collect();
+        let end = self.sources.map(|it| it.original.text.len()..it.original.text.len());
+        for change in &mut changes {
+            change.parts = parts.remove(&change.id).unwrap_or_else(|| vec![end.clone()]);
+        }
+        changes.sort_by_key(|change| change.parts[0].clone().map(|range| range.start));
+        let mut notes = Vec::new();
+        if !untracked.is_empty() {
+            let kinds = Vec::from_iter(untracked).join(" and ");
+            notes.push(format!(
+                "the newer file formats some {kinds} differently, which is not tracked"
+            ));
+        }
+        if replaces_objects {
+            notes.push("a changed text box, chart or form field is replaced as a whole".to_owned());
+        }
+        let formatting = if replaces_objects { Formatting::Partial } else { Formatting::Kept };
+        self.definitions.write(&mut self.package);
+        let bytes = if changes.is_empty() {
+            self.sources[OLD].original.file.to_vec()
+        } else {
+            self.package.pack()?
+        };
+        Ok(Compared { bytes, formatting, notes, changes })
+    }
+}
+
+/// The bookmarks that only the new body has, and to which it refers. Inserted references need them.
+fn new_bookmarks(body: &Script<'_>) -> HashSet<String> {
+    let [old, new] = body.parts.map(|part| part.root);
+    let known: HashSet<_> =
+        old.all("bookmarkStart").filter_map(|it| it.attribute("name")).collect();
+    let reference = |element: Element<'_>| match element.name() {
+        "instrText" => Some(element.text()),
+        "fldChar" => Some(" ".to_owned()),
+        "fldSimple" => Some(format!(" {} ", element.attribute("instr")?)),
+        "hyperlink" => Some(format!(" {} ", element.attribute("anchor")?)),
+        _ => None,
+    };
+    let references: String = new.descendants().filter_map(reference).collect();
+    let cited: HashSet<_> = references.split([' ', '"']).collect();
+    let is_needed = |it: &Element<'_>| {
+        it.attribute("name").is_some_and(|name| cited.contains(&*name) && !known.contains(&name))
+    };
+    new.all("bookmarkStart")
+        .filter(is_needed)
+        .filter_map(|it| Some(it.attribute("id")?.into_owned()))
+        .collect()
+}
