@@ -153,6 +153,7 @@ impl Writer<'_> {
     fn formatted(&self, newer: &[u8]) -> Result<Exported, Unfit> {
         let file = self.old.basis.settled(self.old.file)?;
         let mut exported = formatted::write(&file, self.old.basis.numbers(), self.redline)?;
+        exported.notes.extend(references::note(&file, &exported.bytes));
         if self.selection.is_none() {
             exported.notes.extend(comments::note_on_copies(&file)?);
         }

@@ -21,7 +21,7 @@ use self::reading::{Marked, Reading, Stretch};
 use super::compare::{self, Credits};
 use super::original::Original;
 use super::pack::FORMAT;
-use super::{Part, Receive, Received, Thread, Unfit, basis, check, comments, resolve};
+use super::{Part, Receive, Received, Thread, Unfit, basis, check, comments, references, resolve};
 use crate::docx::trace::Trace;
 use crate::error::ReadError;
 
@@ -99,6 +99,7 @@ fn compare_files(
     received.notes.extend(unseen::notes(&old, &new).unwrap_or_else(|unfit| {
         vec![format!("links, fields, pictures and hidden text were not compared: {unfit}")]
     }));
+    received.notes.extend(references::note(old.file, new.file));
     let edits = Edits::find(&old.text, &Marked::new(&marked), &new.text)?;
     let compared = compare::compare(old.file, new.file, &edits.credits([&old.text, &new.text]))?;
     let reading = Marked::new(&new).accepted()?;

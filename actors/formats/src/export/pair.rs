@@ -9,7 +9,7 @@ use structure::clauses::{self, Alignment};
 use super::basis::{TIME_LIMIT, materialize};
 use super::compare::{Credits, compare};
 use super::redline::{Fate, Redline, Revision, Side};
-use super::{Basis, Exported, Unfit, check, formatted, incoming};
+use super::{Basis, Exported, Unfit, check, formatted, incoming, references};
 use crate::docx::trace::Trace;
 
 /// Bytes of a text, and the index of the revision that changed them.
@@ -52,6 +52,7 @@ pub(super) fn write(
             notes.push(note);
         }
     }
+    notes.extend(references::note(&ours.bytes, &theirs.bytes));
     let untracked =
         compared.changes.iter().filter(|it| it.revisions.contains(&credits.otherwise)).count();
     if has_tracked && untracked > 0 {

@@ -48,8 +48,7 @@ impl Selection {
                 join(&mut all, mapped(threads(&source)?, &source.text, &target.text));
             }
             join(&mut all, threads(&target)?);
-            let inherited = all[self.given.len()..].iter().map(|thread| thread.messages.len());
-            exported.notes.extend(note(inherited.sum()));
+            exported.notes.extend(note(messages(&all) - messages(&self.given)));
             join(&mut all, mapped(self.of_revisions.clone(), &self.text, &target.text));
         }
         drop(target);
@@ -63,6 +62,10 @@ impl Selection {
 pub(in crate::export) fn note_on_copies(file: &[u8]) -> Result<Option<String>, Unfit> {
     let tree = linked_tree(&Original::read(file)?, "comments")?;
     Ok(tree.and_then(|tree| note(tree.top().all("comment").count())))
+}
+
+fn messages(threads: &[Thread]) -> usize {
+    threads.iter().map(|thread| thread.messages.len()).sum()
 }
 
 fn note(count: usize) -> Option<String> {
@@ -102,21 +105,25 @@ fn mapped(mut threads: Vec<Thread>, from: &str, to: &str) -> Vec<Thread> {
     threads
 }
 
-/// Adds the threads that are not there yet. An author may say the same at several places, so each known thread stands
-/// only for the nearest one.
+/// Adds the threads and replies that are not there yet. An author may say the same at several places, so each known
+/// thread stands only for the nearest one.
 fn join(known: &mut Vec<Thread>, mut more: Vec<Thread>) {
-    for thread in &*known {
+    for thread in &mut *known {
         let same = more.iter().enumerate().filter(|(_, other)| begin_alike(thread, other));
         let nearest = same.min_by_key(|(_, other)| other.range.start.abs_diff(thread.range.start));
         if let Some((index, _)) = nearest {
-            more.remove(index);
+            let mut replies = more.remove(index).messages;
+            replies.retain(|reply| !thread.messages.iter().any(|it| is_same(it, reply)));
+            thread.messages.append(&mut replies);
         }
     }
     known.append(&mut more);
 }
 
 fn begin_alike(one: &Thread, other: &Thread) -> bool {
-    one.messages.first().zip(other.messages.first()).is_some_and(|(one, other)| {
-        one.author == other.author && one.text.split_whitespace().eq(other.text.split_whitespace())
-    })
+    one.messages.first().zip(other.messages.first()).is_some_and(|(one, other)| is_same(one, other))
+}
+
+fn is_same(one: &Message, other: &Message) -> bool {
+    one.author == other.author && one.text.split_whitespace().eq(other.text.split_whitespace())
 }

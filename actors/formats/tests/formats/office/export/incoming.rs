@@ -1,6 +1,7 @@
 //! The other side's file as proposals. In a text, `{+S new}` and `{-S old}` are tracked by the author `S`, and `{>S }`
 //! and `{<S }` are moved. In a result, `?` is the author of an untracked change.
 
+mod decided;
 mod random;
 mod unseen;
 

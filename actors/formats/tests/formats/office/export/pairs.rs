@@ -231,3 +231,10 @@ fn an_unreadable_newer_file_gives_a_redline_of_the_texts_that_is_not_called_kept
     assert_eq!(exported.formatting, Formatting::Partial);
     assert!(exported.notes[0].starts_with("only the text of the newer file"));
 }
+
+#[test]
+fn a_reference_that_their_new_clause_makes_stale_is_named() {
+    let last = "Clause 2 survives.";
+    let notes = compared(&numbered(&[FEES, TERM, last]), &numbered(&[FEES, LAW, TERM, last])).notes;
+    assert_eq!(notes, ["check the references to these clauses: 2 (now 3)"]);
+}

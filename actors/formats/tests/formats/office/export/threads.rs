@@ -112,7 +112,7 @@ fn an_anchor_covers_inserted_replaced_and_deleted_text() {
     check(&file, "a «[-b-]{+x+}» c", "a «[-b-]{+x+}» c¶");
     check(&file, "a «»[-b -]c", "a «[-b -]»c¶");
     check(&clauses(), "«»[-1. Fees\n-]2. Term\nSigned", "#[-«Fees»-]¶-#Term¶Signed¶");
-    check(&clauses(), "1. Fees\n2. Term«»[-\nSigned-]", "#Fees¶#Term¶-#«[-Signed-]»¶");
+    check(&clauses(), "1. Fees\n2. Term«»[-\nSigned-]", "#Fees¶#Term¶[-«Signed»-]¶-");
 }
 
 #[test]
@@ -199,4 +199,13 @@ fn a_range_inside_a_character_or_beyond_the_text_still_gives_a_comment() {
         export.threads[0].range = range;
         assert_eq!(shown(&write(&[], export).bytes, COMMENTS), "Why?¶");
     }
+}
+
+#[test]
+fn a_reply_that_only_the_file_has_joins_the_given_thread() {
+    let states = r#"<commentEx paraId="A1" paraIdParent="A0"/>"#;
+    let file = with_comments(&commented(0, "a"), &["Why?", "Tax"], states);
+    let Exported { bytes, notes, .. } = write(&file, request(&file, "«a»"));
+    assert_eq!(shown(&bytes, COMMENTS), "Why?¶Tax¶");
+    assert_eq!(notes, ["comments of uploaded files stay in the export (comments: 1)"]);
 }
