@@ -10,6 +10,7 @@ mod write;
 
 pub(super) use self::merge::{Selection, note_on_copies};
 pub(super) use self::read::read;
+pub(super) use self::write::replace;
 use super::markup::{DECLARATION, Marks, content};
 use super::pack::Draft;
 use super::redline::Fate;
@@ -27,8 +28,8 @@ pub(super) const MEDIA_TYPE: &str =
 /// The counterpart of [`KINDS`] in the strict variant of the standard.
 const STRICT_KINDS: &str = "http://purl.oclc.org/ooxml/officeDocument/relationships";
 const CONTENT_TYPES: &str = "[Content_Types].xml";
-/// Stands between a comment and its words, if they are where Word allows no comment.
-const MARGIN: &str = "\nIn the header or footer: ";
+/// Stands between a comment and its words, if they are outside of the body.
+const MARGIN: &str = "\nIn a note, header or footer: ";
 
 /// The entry with the comments of the entry `main`, if it links to one.
 pub(super) fn entry(draft: &Draft<'_>, main: &str) -> Result<Option<String>, ReadError> {

@@ -41,14 +41,10 @@ impl<'a> Anchors<'a> {
         Ok(Self { original, text, places, parents, deleted })
     }
 
-    /// `None` in a header or a footer, where Word allows no comment.
+    /// `None` outside of the body: Word allows no comment in a header or a footer, and one in a note can crash
+    /// LibreOffice 7.4.
     pub(super) fn of(&self, range: &Range<usize>) -> Option<Anchor> {
-        let found = self.around_words(range).or_else(|| self.around_deletion(range));
-        let Anchor { part, start, end } = found.or_else(|| self.point(range.start))?;
-        let root = self.original.trees[part].top().children().next()?;
-        if matches!(root.name(), "hdr" | "ftr") {
-            return None;
-        }
+        let Anchor { part, start, end } = self.find(range).filter(|it| it.part == 0)?;
         let is_point = start == end;
         let start = self.outside_change(part, self.allowed(part, start, Edge::Before));
         let end = self.outside_change(part, self.allowed(part, end, Edge::After));
@@ -59,10 +55,28 @@ impl<'a> Anchors<'a> {
         })
     }
 
-    /// The end of the first paragraph of the body.
-    pub(super) fn substitute(&self) -> Option<Anchor> {
-        let spot = Edge::Last.of(self.original.trees[0].top().all("p").next()?);
+    /// The spot after the mark of the note that a range is in, or else the end of the first paragraph of the body.
+    pub(super) fn substitute(&self, range: &Range<usize>) -> Option<Anchor> {
+        let spot = match self.mark_of_note(range) {
+            Some(mark) => {
+                self.outside_change(0, self.allowed(0, Edge::After.of(mark), Edge::After))
+            }
+            None => Edge::Last.of(self.original.trees[0].top().all("p").next()?),
+        };
         Some(Anchor { part: 0, start: spot, end: spot })
+    }
+
+    fn mark_of_note(&self, range: &Range<usize>) -> Option<Element<'_>> {
+        let Anchor { part, start, .. } = self.find(range)?;
+        let note = self.original.trees[part].element(self.story(part, start.node)?);
+        let name = format!("{}Reference", note.name());
+        let mut elements = self.original.trees[0].top().descendants();
+        elements.find(|it| it.name() == name && it.attribute("id") == note.attribute("id"))
+    }
+
+    fn find(&self, range: &Range<usize>) -> Option<Anchor> {
+        let around = self.around_words(range).or_else(|| self.around_deletion(range));
+        around.or_else(|| self.point(range.start))
     }
 
     fn around_words(&self, range: &Range<usize>) -> Option<Anchor> {

@@ -68,7 +68,7 @@ pub(super) fn linked_tree(original: &Original<'_>, kind: &str) -> Result<Option<
     }
 }
 
-/// Returns a thread to the words in a header or a footer that an export has named in it.
+/// Returns a thread to the words in a note, a header or a footer that an export has named in it.
 fn at_quote(mut thread: Thread, text: &str) -> Thread {
     let first = &mut thread.messages[0].text;
     if let Some((said, quote)) = first.rsplit_once(super::MARGIN) {

@@ -1,6 +1,6 @@
 //! Gives a DOCX other comments. Invariant: its text stays the same.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 
 use super::anchors::{Anchor, Anchors};
 use super::splice::{self, Insertions};
@@ -25,7 +25,7 @@ struct Writer<'a> {
     last_paragraph: u32,
     comments: String,
     states: String,
-    parts: BTreeMap<usize, Insertions>,
+    insertions: Insertions,
 }
 
 /// The file with only these comments. Their ranges are in its text with all changes accepted.
@@ -44,8 +44,8 @@ pub(in crate::export) fn replace(file: &[u8], threads: &[Thread]) -> Result<Vec<
         match anchors.of(&range) {
             Some(anchor) => writer.push(thread, anchor),
             None => writer.push(
-                &with_quote(thread, &text[range]),
-                anchors.substitute().ok_or(Unfit::Unusual)?,
+                &with_quote(thread, &text[range.clone()]),
+                anchors.substitute(&range).ok_or(Unfit::Unusual)?,
             ),
         }
     }
@@ -73,7 +73,7 @@ impl Writer<'_> {
             last_paragraph: 0,
             comments: String::new(),
             states: String::new(),
-            parts: BTreeMap::new(),
+            insertions: Insertions::default(),
         }
     }
 
@@ -97,9 +97,8 @@ impl Writer<'_> {
                 r#"<w:commentRangeEnd w:id="{id}"/><w:r><w:commentReference w:id="{id}"/></w:r>"#
             );
         }
-        let insertions = self.parts.entry(anchor.part).or_default();
-        insertions.entry(anchor.start).or_default().push_str(&starts);
-        insertions.entry(anchor.end).or_default().push_str(&ends);
+        self.insertions.entry(anchor.start).or_default().push_str(&starts);
+        self.insertions.entry(anchor.end).or_default().push_str(&ends);
     }
 
     fn paragraph_id(&mut self) -> String {
@@ -113,12 +112,8 @@ impl Writer<'_> {
     fn finish(self, original: &Original<'_>) -> Result<Vec<u8>, Unfit> {
         let Original { file, trace, trees, namespace, .. } = original;
         let mut draft = Draft { original: file, ..Draft::default() };
-        for (&part, insertions) in &self.parts {
-            draft
-                .entries
-                .insert(trace.parts[part].entry.clone(), splice::part(&trees[part], insertions));
-        }
         let main = &trace.parts[0].entry;
+        draft.entries.insert(main.clone(), splice::part(&trees[0], &self.insertions));
         let name = declare(&mut draft, main, kinds(namespace), "comments")?;
         let root = format!(
             r#"w:comments xmlns:w="{namespace}" xmlns:w14="{WORD_2010}" xmlns:mc="{COMPATIBILITY}" mc:Ignorable="w14""#

@@ -96,13 +96,14 @@ fn an_anchor_splits_runs_and_keeps_their_formatting() {
 }
 
 #[test]
-fn an_anchor_reaches_cells_and_notes_and_stays_in_one_part() {
+fn an_anchor_reaches_cells_and_the_marks_of_notes_and_stays_in_the_body() {
     check(&docx(&table(&[["a", "b c"]]), &[]), "a\tb «c»", "a¶b «c»¶|");
-    let file = docx(&format!("<w:p>{}{NOTE}</w:p>", run("Fees")), &[NOTES]);
+    let file = docx(&format!("<w:p>{}{NOTE}{}</w:p>", run("Fees"), run(" apply")), &[NOTES]);
     let text = crate::office::read(&file, false).concat();
-    let bytes = check(&file, &text.replace("note", "«note»"), "Fees¶");
-    assert_eq!(shown(&bytes, NOTES.0), "A «note»¶");
-    check(&file, &format!("«{text}»"), "«Fees»¶");
+    let bytes = check(&file, &text.replace("note", "«note»"), "Fees«» apply¶");
+    assert_eq!(entry(&bytes, NOTES.0), NOTES.1);
+    assert_eq!(shown(&bytes, COMMENTS), "Why?¶In a note, header or footer: note¶");
+    check(&file, &format!("«{text}»"), "«Fees apply»¶");
 }
 
 #[test]
@@ -130,7 +131,7 @@ fn a_comment_on_a_header_stands_in_the_body_and_names_its_words_once() {
     let returned = check(&file, &marked, "Fees«»¶");
     let bytes = check(&returned, &marked, "Fees«»¶");
     assert_eq!(entry(&bytes, "word/header1.xml"), header);
-    assert_eq!(shown(&bytes, COMMENTS), "Why?¶In the header or footer: draft¶");
+    assert_eq!(shown(&bytes, COMMENTS), "Why?¶In a note, header or footer: draft¶");
 }
 
 #[test]
