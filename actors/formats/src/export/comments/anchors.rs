@@ -66,6 +66,15 @@ impl<'a> Anchors<'a> {
         Some(Anchor { part: 0, start: spot, end: spot })
     }
 
+    /// Whether a decision can remove a paragraph in which the anchor begins or ends. `LibreOffice` would keep a range
+    /// there, and give the style and number of that paragraph to the next one.
+    pub(super) fn is_in_tracked_paragraph(&self, anchor: Anchor) -> bool {
+        [anchor.start, anchor.end].into_iter().any(|spot| {
+            let paragraph = self.ancestors(anchor.part, spot.node).find(|it| it.name() == "p");
+            paragraph.is_some_and(|it| has_tracked_end(it) && it.child("r").is_none())
+        })
+    }
+
     fn mark_of_note(&self, range: &Range<usize>) -> Option<Element<'_>> {
         let Anchor { part, start, .. } = self.find(range)?;
         let note = self.original.trees[part].element(self.story(part, start.node)?);
@@ -167,8 +176,7 @@ impl<'a> Anchors<'a> {
     /// paragraph it stays, or it would keep that paragraph from going away.
     fn outside_change(&self, part: usize, spot: Spot) -> Spot {
         let paragraph = self.ancestors(part, spot.node).find(|it| it.name() == "p");
-        let end = paragraph.and_then(|it| it.child("pPr")?.child("rPr"));
-        let is_tracked = end.is_some_and(|it| it.children().any(|it| is_among(CHANGES, it.name())));
+        let is_tracked = paragraph.is_some_and(has_tracked_end);
         let mut outer = spot;
         for parent in self.ancestors(part, spot.node) {
             let mut content = parent.children().filter(|child| child.name() != "rPr");
@@ -218,6 +226,11 @@ impl<'a> Anchors<'a> {
         let is_past = |place: &Place<'_>| place.bytes.start < at && place.bytes.end <= at;
         &self.places[self.places.partition_point(is_past)..]
     }
+}
+
+fn has_tracked_end(paragraph: Element<'_>) -> bool {
+    let end = paragraph.child("pPr").and_then(|it| it.child("rPr"));
+    end.is_some_and(|it| it.children().any(|it| is_among(CHANGES, it.name())))
 }
 
 fn deleted_runs(tree: &Tree) -> Vec<usize> {

@@ -18,6 +18,7 @@ const KINDS_2011: &str = "http://schemas.microsoft.com/office/2011/relationships
 const COMPATIBILITY: &str = "http://schemas.openxmlformats.org/markup-compatibility/2006";
 
 struct Writer<'a> {
+    anchors: &'a Anchors<'a>,
     marks: Marks<'a>,
     /// The ids of the file's paragraphs.
     taken: HashSet<u32>,
@@ -37,7 +38,7 @@ pub(in crate::export) fn replace(file: &[u8], threads: &[Thread]) -> Result<Vec<
     let original = Original::read(&stripped)?;
     let text = format!("{}\n", original.text);
     let anchors = Anchors::new(&original, &text)?;
-    let mut writer = Writer::new(&original);
+    let mut writer = Writer::new(&original, &anchors);
     for thread in threads {
         let start = original.text.floor_char_boundary(thread.range.start);
         let range = start..original.text.floor_char_boundary(thread.range.end).max(start);
@@ -62,12 +63,13 @@ fn with_quote(thread: &Thread, words: &str) -> Thread {
     thread
 }
 
-impl Writer<'_> {
-    fn new(original: &Original<'_>) -> Self {
+impl<'a> Writer<'a> {
+    fn new(original: &Original<'_>, anchors: &'a Anchors<'a>) -> Self {
         let elements = original.trees.iter().flat_map(|tree| tree.top().descendants());
         let named = elements.filter(|element| matches!(element.name(), "p" | "tr"));
         let ids = named.filter_map(|it| u32::from_str_radix(&it.attribute("paraId")?, 16).ok());
         Self {
+            anchors,
             marks: Marks::new(&[], original.own),
             taken: ids.collect(),
             last_paragraph: 0,
@@ -79,6 +81,7 @@ impl Writer<'_> {
 
     fn push(&mut self, thread: &Thread, anchor: Anchor) {
         let done = u8::from(thread.is_resolved);
+        let has_range = !self.anchors.is_in_tracked_paragraph(anchor);
         let mut parent = String::new();
         let mut starts = String::new();
         let mut ends = String::new();
@@ -92,10 +95,11 @@ impl Writer<'_> {
                 parent = format!(r#" w15:paraIdParent="{paragraph}""#);
             }
             // Word drops a reply that has no anchors of its own.
-            starts += &format!(r#"<w:commentRangeStart w:id="{id}"/>"#);
-            ends += &format!(
-                r#"<w:commentRangeEnd w:id="{id}"/><w:r><w:commentReference w:id="{id}"/></w:r>"#
-            );
+            if has_range {
+                starts += &format!(r#"<w:commentRangeStart w:id="{id}"/>"#);
+                ends += &format!(r#"<w:commentRangeEnd w:id="{id}"/>"#);
+            }
+            ends += &format!(r#"<w:r><w:commentReference w:id="{id}"/></w:r>"#);
         }
         self.insertions.entry(anchor.start).or_default().push_str(&starts);
         self.insertions.entry(anchor.end).or_default().push_str(&ends);

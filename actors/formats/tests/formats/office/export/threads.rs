@@ -112,8 +112,19 @@ fn an_anchor_covers_inserted_replaced_and_deleted_text() {
     check(&file, "a {+x «y» z +}b c", "a {+x «y» z +}b c¶");
     check(&file, "a «[-b-]{+x+}» c", "a «[-b-]{+x+}» c¶");
     check(&file, "a «»[-b -]c", "a «[-b -]»c¶");
-    check(&clauses(), "«»[-1. Fees\n-]2. Term\nSigned", "#[-«Fees»-]¶-#Term¶Signed¶");
-    check(&clauses(), "1. Fees\n2. Term«»[-\nSigned-]", "#Fees¶#Term¶[-«Signed»-]¶-");
+}
+
+#[test]
+fn a_comment_in_a_tracked_paragraph_has_no_range_and_goes_away_with_it() {
+    for [marked, wanted] in [
+        ["«»[-1. Fees\n-]2. Term\nSigned", "#[-Fees-]¶-#Term¶Signed¶"],
+        ["1. Fees\n2. Term«»[-\nSigned-]", "#Fees¶#Term¶[-Signed-]¶-"],
+        ["1. Fees\n{+2. «Tax»\n+}2. Term\nSigned", "#Fees¶#{+Tax+}¶+#Term¶Signed¶"],
+    ] {
+        let xml = entry(&check(&clauses(), marked, wanted), BODY);
+        let (_, rest) = xml.split_once("<w:commentReference").expect("a comment");
+        assert!(rest.contains("</w:del>") || rest.contains("</w:ins>"), "{xml}");
+    }
 }
 
 #[test]
