@@ -46,6 +46,24 @@ pub fn renumbered(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     Comparison::new([old, new], deadline).renumbered()
 }
 
+/// Those of the [`hunks`] that have the form of [`renumbered`] ones, whether or not the texts count along. They may be
+/// amounts, so the caller must know which numbers are counted.
+#[must_use]
+pub fn relabelled(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
+    let Comparison { texts, lines, mut hunks, relabelled, .. } =
+        Comparison::new([old, new], deadline);
+    let pairs = relabelled.into_iter().map(|[from, to]| [&lines[0][from], &lines[1][to]]);
+    let numbered = pairs.filter(|pair| pair.iter().all(|line| !line.number.is_empty()));
+    let places: HashSet<_> = numbered.map(|pair| pair.map(Line::number_bytes)).collect();
+    let is_mark = |(text, bytes): (&str, &Range<usize>)| {
+        text[..bytes.start].ends_with('[')
+            && text[bytes.end..].starts_with(']')
+            && numbers::mark(&text[bytes.clone()]).is_some()
+    };
+    hunks.retain(|hunk| places.contains(hunk) || texts.into_iter().zip(hunk).all(is_mark));
+    hunks
+}
+
 /// The [`hunks`] without those of [`renumbered`].
 #[must_use]
 pub fn changes(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
@@ -196,8 +214,8 @@ impl Line<'_> {
 
     /// The line without all that Word may count.
     fn wording(&self) -> String {
-        if self.rest.trim().is_empty() && !self.number.contains(' ') {
-            // A column of figures has nothing else to pair its lines by.
+        if self.rest.trim().is_empty() && !self.number.contains([' ', '[']) {
+            // A column of figures has nothing else to pair its lines by. The mark of a note is no figure.
             return self.number.to_owned();
         }
         let pieces = self.rest.trim_end_matches('\n').split_inclusive(['[', ']']);

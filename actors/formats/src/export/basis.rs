@@ -102,7 +102,7 @@ fn adopt_numbers(
         span.source.start == 0 && span.token.is_some_and(|token| token.kind.is_counted())
     };
     let places: Vec<_> = spans.iter().filter(is_number).map(|span| span.bytes.clone()).collect();
-    let hunks = clauses::renumbered(&original.text, new, deadline);
+    let hunks = clauses::relabelled(&original.text, new, deadline);
     let counted = original.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
     let mut text = String::new();
     let mut done = 0;

@@ -51,11 +51,11 @@ impl<'a> Differences<'a> {
         }
         all.sort();
         let applied = all.applied()?;
-        for [from, to] in changed(&applied.text, new) {
+        for [from, to] in remaining(&applied.text, new) {
             all.push(Proposal::default(), vec![[mapped(&applied.hunks, &from), to]]);
         }
         all.sort();
-        changed(&all.applied()?.text, new).is_empty().then_some(all)
+        remaining(&all.applied()?.text, new).is_empty().then_some(all)
     }
 
     /// `to_text` leads from the old text to that of the version.
@@ -173,6 +173,16 @@ fn disown(proposal: &mut Proposal) {
     proposal.is_untracked = true;
     proposal.author.clear();
     proposal.date.clear();
+}
+
+/// The differences that a comparison of files has left. It has seen every number that Word counts.
+fn remaining(applied: &str, new: &Reading) -> Vec<Hunk> {
+    let mut hunks = changed(applied, new);
+    if !hunks.is_empty() {
+        let numbers = clauses::relabelled(applied, &new.text, deadline());
+        hunks.retain(|hunk| !(new.is_counted(&hunk[1]) && numbers.contains(hunk)));
+    }
+    hunks
 }
 
 /// The differences of two texts, without spacing and renumbering. A typed number counts, because it may be an amount.

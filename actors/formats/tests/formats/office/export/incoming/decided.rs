@@ -46,3 +46,18 @@ fn a_round_names_the_references_that_it_makes_stale() {
     let notes = received(&ours, &text(&ours), &theirs).notes;
     assert_eq!(notes, ["check the references to these clauses: 2 (now 3)"]);
 }
+
+#[test]
+fn a_clause_that_is_left_alone_keeps_its_counted_number() {
+    let ours = file("#Fees are due.\n#Tax is extra.\nSigned");
+    let round = received(&ours, &text(&ours), &file("#Tax is extra.\nSigned"));
+    let accepted = Some(round.changes.iter().flat_map(|it| it.ids.clone()).collect());
+    let request = Export {
+        redline: Redline::new([("2. Tax is extra.\nSigned", Fate::Kept)], Vec::new()),
+        old: Basis { bytes: round.comparison.len(), accepted },
+        ..Export::default()
+    };
+    let exported = export::docx(&round.comparison, request).expect("a file");
+    assert_eq!(exported.formatting, Formatting::Kept, "{:?}", exported.notes);
+    assert_eq!(text(&exported.bytes), "1. Tax is extra.\nSigned");
+}
