@@ -119,8 +119,8 @@ fn hunks_lead_from_any_text_to_any_other() {
 
 #[test]
 fn labels_and_marks_are_found_without_a_count() {
-    let old = "(a) Pay [1] in 30 days.\n(b) Leave.";
-    let new = "(c) Pay [4] in 45 days.\nLeave.";
+    let old = "(a) Pay [1] in 30 days to the bank.\n(b) Leave.";
+    let new = "(c) Pay [4] in 45 days to the bank.\nLeave.";
     assert_eq!(shown(relabelled, old, new), ["(a)>(c)", "1>4"]);
     assert_eq!(shown(relabelled, "Fees\n[2]\nTerm", "Fees\n[5]\nTerm"), ["[2]>[5]"]);
 }

@@ -127,7 +127,8 @@ impl<'a> Differences<'a> {
             let proposal = self.pieces[index].proposal;
             let range = mapped(to_text, &self.pieces[index].hunk[0]);
             let is_late = std::mem::replace(&mut is_begun[proposal], true) && range == before;
-            match places.last_mut().filter(|_| range.start < before.end || is_late) {
+            let is_joined = range.start < before.end || is_late || self.continues_phrase(index);
+            match places.last_mut().filter(|_| is_joined) {
                 Some(last) => {
                     last.end = index + 1;
                     self.merge(proposal, self.pieces[index - 1].proposal);
@@ -137,6 +138,20 @@ impl<'a> Differences<'a> {
             before = range;
         }
         places
+    }
+
+    /// Whether a piece and the one before it replace one phrase, and only a part of that was tracked. Accepting the
+    /// tracked `10` without the untracked removal of `300` would give `30010`.
+    fn continues_phrase(&self, index: usize) -> bool {
+        let [.., last, next] = &self.pieces[..=index] else { return false };
+        let is_inline = |Piece { hunk: [old, new], .. }: &Piece| {
+            !self.old[old.clone()].contains('\n') && !self.new.text[new.clone()].contains('\n')
+        };
+        let is_untracked = |piece: &Piece| self.proposals[piece.proposal].is_untracked;
+        last.hunk[0].end == next.hunk[0].start
+            && is_inline(last)
+            && is_inline(next)
+            && (last.proposal == next.proposal || is_untracked(last) != is_untracked(next))
     }
 
     fn merge(&mut self, from: usize, into: usize) {

@@ -131,16 +131,11 @@ fn each_change_has_its_author_and_an_untracked_one_has_none() {
 }
 
 #[test]
-fn an_untracked_edit_beside_a_tracked_one_is_a_change_of_its_own() {
-    check("It may not sell goods", "It may {-S sell}{+S rent} goods", &["? not>", "S sell>rent"]);
-    let wanted = ["S may>", "S sell>", "? not>rents"];
-    check("It may not sell the goods", "It {-S may sell}{+S rents} the goods", &wanted);
-}
-
-#[test]
-fn an_untracked_edit_inside_a_tracked_one_makes_it_untracked() {
+fn an_untracked_edit_beside_or_inside_a_tracked_one_makes_it_untracked() {
     let ours = "The buyer may not sell the goods within 300 days.";
     for (theirs, wanted) in [
+        ("may {-S sell}{+S rent} the goods within 300", "? not sell>rent"),
+        ("{-S may sell}{+S rents} the goods within 300", "? may not sell>rents"),
         ("may not sell the goods within {-S 20}{+S 10}", "? 300>10"),
         ("may not sell the goods within {-S about 300}{+S 10}", "? 300>10"),
         ("may not sell the goods within {-S 3}{+S 4}0", "? 300>40"),
