@@ -58,6 +58,9 @@ pub(super) struct Compared {
     pub(super) formatting: Formatting,
     pub(super) notes: Vec<String>,
     pub(super) changes: Vec<Change>,
+    /// Where the headers and footers begin in the two texts. Beyond the changes, they differ only in the numbers of pages
+    /// and in text that no page shows.
+    pub(super) margins_start: [usize; 2],
 }
 
 /// One thing for a person to decide.
@@ -87,14 +90,16 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
         return Err(Unfit::Unusual);
     }
     let sources = [Source::read(&files[OLD])?, Source::read(&files[NEW])?];
-    let [old, new] = files.each_ref().map(Reading::of);
+    let has_even_pages = sources.iter().any(|source| source.has_even_pages);
+    let old = Reading::of(&files[OLD], has_even_pages)?;
+    let new = Reading::of(&files[NEW], has_even_pages)?;
     let credits = credits.sorted();
     let mut attempt =
         Attempt { tracks_sections: old.sections != new.sections, ..Attempt::default() };
     for _ in 0..ATTEMPTS_MAX {
         let compared = Output::write(sources.each_ref(), &credits, &attempt)?;
         let result = Original::read(&compared.bytes)?;
-        let accepted = read(&result, &compared.changes)?;
+        let accepted = read(&result, &compared.changes, has_even_pages)?;
         if !new.has_words_of(&accepted) || new.sections != accepted.sections {
             if std::mem::replace(&mut attempt.tracks_sections, true) {
                 break;
@@ -103,7 +108,7 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
         }
         let miscounted = new.miscounted(&accepted);
         if miscounted.is_empty() {
-            let rejected = read(&result, &[])?;
+            let rejected = read(&result, &[], has_even_pages)?;
             let is_old = old.has_words_of(&rejected) && old.miscounted(&rejected).is_empty();
             return if is_old { Ok(compared) } else { Err(Unfit::Unreachable) };
         }
@@ -115,9 +120,13 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
     Err(Unfit::Unreachable)
 }
 
-fn read(result: &Original<'_>, accepted: &[Change]) -> Result<Reading, Unfit> {
+fn read(
+    result: &Original<'_>,
+    accepted: &[Change],
+    has_even_pages: bool,
+) -> Result<Reading, Unfit> {
     let file = settle::settled(result, &accepted.iter().map(|change| change.id).collect())?;
-    Ok(Reading::of(&Original::read(&file)?))
+    Ok(Reading::of(&Original::read(&file)?, has_even_pages)?)
 }
 
 impl Credits {

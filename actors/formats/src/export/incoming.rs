@@ -104,7 +104,8 @@ fn compare_files(
     let compared = compare::compare(old.file, new.file, &edits.credits([&old.text, &new.text]))?;
     let reading = Marked::new(&new).accepted()?;
     let differences =
-        Differences::of_files(&old.text, &reading, compared.changes).ok_or(Unfit::Unusual)?;
+        Differences::of_files(&old.text, &reading, compared.changes, compared.margins_start)
+            .ok_or(Unfit::Unusual)?;
     let to_text = clauses::hunks(&old.text, &request.text, deadline());
     realign(&mut received.threads, &marked.text, &new.text);
     differences.place(&mut received.threads, &to_text);

@@ -1,6 +1,6 @@
 //! Compares headers and footers. They are paired by their section and their type, whatever their entries are called.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::looks::measures_differ;
 use super::output::Output;
@@ -24,50 +24,63 @@ struct Section<'a> {
 struct Slot {
     kind: &'static str,
     pages: &'static str,
+    change: u32,
 }
 
 /// The indexes of an old and a new part.
 type Pair = [Option<usize>; 2];
 
-#[derive(Default)]
-struct Written {
-    /// The id of the link to each pair.
-    links: HashMap<Pair, String>,
-    /// Sections repeat a header, and the text has it once. So the same two texts are one change.
-    changes: HashMap<[String; 2], u32>,
-}
+/// The id of the link to each pair that is written.
+type Links = HashMap<Pair, String>;
 
 impl<'a> Output<'a> {
     pub(super) fn margins(&mut self, body: &Script<'a>) -> Result<(), Unfit> {
         let sections = sections(body);
-        let is_stable = sections.iter().all(|section| section.is_in == [true; 2]);
         let mut references = vec![String::new(); sections.len()];
-        let mut written = Written::default();
-        let slots = ["default", "first", "even"]
-            .map(|pages| ["header", "footer"].map(|kind| Slot { kind, pages }));
-        for slot @ Slot { kind, pages } in slots.into_iter().flatten() {
-            let mut previous = None;
-            for (index, pair) in self.pairs(&sections, slot).into_iter().enumerate() {
-                let is_inherited = is_stable && previous == Some(pair);
-                let is_needless = previous.is_none()
-                    && pair[OLD].is_none()
-                    && (self.is_empty(pair) || self.is_unused(&sections, slot, pair));
-                if pair == [None; 2] || is_inherited || is_needless {
-                    continue;
-                }
-                previous = Some(pair);
-                let is_unused = pair[OLD].is_some() && self.is_unused(&sections, slot, pair);
-                let own = pair[OLD].and_then(|old| self.link_to(old)).filter(|_| is_unused);
-                let id = own.map_or_else(|| self.margin(pair, kind, &mut written), Ok)?;
-                references[index] +=
-                    &format!(r#"<w:{kind}Reference w:type="{pages}" r:id="{}"/>"#, escaped(&id));
+        let mut links = Links::new();
+        for (kind, change) in ["header", "footer"].into_iter().zip(self.margin_changes) {
+            let slots = ["default", "first", "even"].map(|pages| Slot { kind, pages, change });
+            let looks_same = slots.iter().all(|slot| self.looks_same(&sections, *slot));
+            for slot in slots {
+                let found = self.slot(&sections, slot, looks_same, &mut links)?;
+                references.iter_mut().zip(found).for_each(|(all, one)| *all += &one);
             }
         }
-        sections
-            .iter()
-            .zip(references)
-            .for_each(|(section, references)| self.refer(section, references));
+        for (section, references) in sections.iter().zip(references) {
+            self.refer(section, references);
+        }
         Ok(())
+    }
+
+    /// The reference of each section for a slot. `LibreOffice` empties the slots that no page shows, or fills them with
+    /// copies. That alone is no change.
+    fn slot(
+        &mut self,
+        sections: &[Section<'_>],
+        slot: Slot,
+        looks_same: bool,
+        links: &mut Links,
+    ) -> Result<Vec<String>, Unfit> {
+        let Slot { kind, pages, .. } = slot;
+        let is_stable = sections.iter().all(|section| section.is_in == [true; 2]);
+        let shown = self.shown(sections, slot);
+        let mut references = vec![String::new(); sections.len()];
+        let mut previous = None;
+        for (pair, reference) in self.pairs(sections, slot).into_iter().zip(&mut references) {
+            let is_ignored = looks_same && !shown.contains(&pair) && self.is_known(pair);
+            let is_inherited = is_stable && previous == Some(pair);
+            let is_needless =
+                previous.is_none() && pair[OLD].is_none() && (is_ignored || self.is_empty(pair));
+            if pair == [None; 2] || is_inherited || is_needless {
+                continue;
+            }
+            previous = Some(pair);
+            let own = pair[OLD].and_then(|old| self.link_to(old)).filter(|_| is_ignored);
+            let id = own.map_or_else(|| self.margin(pair, slot, links), Ok)?;
+            *reference =
+                format!(r#"<w:{kind}Reference w:type="{pages}" r:id="{}"/>"#, escaped(&id));
+        }
+        Ok(references)
     }
 
     fn refer(&mut self, section: &Section<'_>, references: String) {
@@ -125,20 +138,28 @@ impl<'a> Output<'a> {
         pair[NEW].is_none_or(|at| !self.sources[NEW].parts[at].root.descendants().any(is_shown))
     }
 
-    /// Whether no page shows a pair, and both files have its texts. `LibreOffice` fills such slots with copies.
-    fn is_unused(&self, sections: &[Section<'_>], slot: Slot, pair: Pair) -> bool {
-        let is_shown = |side: usize| match slot.pages {
-            "first" => sections.iter().any(|section| section.has_title(side)),
-            "even" => self.sources[side].has_even_pages,
-            _ => true,
+    /// The pairs of a slot that a page of either file can show.
+    fn shown(&self, sections: &[Section<'_>], slot: Slot) -> HashSet<Pair> {
+        let shows = |section: &Section<'_>| {
+            SIDES.into_iter().any(|side| {
+                is_shown(slot.pages, section.properties[side], self.sources[side].has_even_pages)
+            })
         };
-        let is_common = |letters: &String| {
-            letters.is_empty()
-                || self.sources.iter().all(|source| {
-                    source.parts[1..].iter().any(|it| it.letters(it.root) == *letters)
-                })
-        };
-        !SIDES.into_iter().any(is_shown) && self.letters(pair).iter().all(is_common)
+        let pairs = self.pairs(sections, slot).into_iter().zip(sections);
+        pairs.filter(|(_, section)| shows(section)).map(|(pair, _)| pair).collect()
+    }
+
+    fn looks_same(&self, sections: &[Section<'_>], slot: Slot) -> bool {
+        self.shown(sections, slot)
+            .into_iter()
+            .map(|pair| self.letters(pair))
+            .all(|[old, new]| old == new)
+    }
+
+    /// Whether the new part has no text that the old file lacks.
+    fn is_known(&self, pair: Pair) -> bool {
+        let [_, new] = self.letters(pair);
+        new.is_empty() || self.sources[OLD].parts[1..].iter().any(|it| it.letters(it.root) == new)
     }
 
     fn link_to(&self, old: usize) -> Option<String> {
@@ -151,8 +172,9 @@ impl<'a> Output<'a> {
     }
 
     /// Writes the entry of a pair once, and returns the id of its link.
-    fn margin(&mut self, pair: Pair, kind: &str, written: &mut Written) -> Result<String, Unfit> {
-        if let Some(id) = written.links.get(&pair) {
+    fn margin(&mut self, pair: Pair, slot: Slot, written: &mut Links) -> Result<String, Unfit> {
+        let Slot { kind, change, .. } = slot;
+        if let Some(id) = written.get(&pair) {
             return Ok(id.clone());
         }
         let sources = self.sources;
@@ -162,10 +184,10 @@ impl<'a> Output<'a> {
         let parts = found.map(|part| part.unwrap_or(first));
         let own = pair[OLD]
             .and_then(|old| self.link_to(old))
-            .filter(|id| !written.links.values().any(|it| it == id));
+            .filter(|id| !written.values().any(|it| it == id));
         let is_new = own.is_none();
         let entry = if is_new {
-            self.package.renamed(&format!("word/{kind}{}.xml", written.links.len()))
+            self.package.renamed(&format!("word/{kind}{}.xml", written.len()))
         } else {
             first.entry.to_owned()
         };
@@ -179,8 +201,6 @@ impl<'a> Output<'a> {
                 .entries
                 .insert(links_of(&entry), links.top().children().map(Element::source).collect());
         }
-        let change =
-            *written.changes.entry(self.letters(pair)).or_insert_with(|| self.ledger.open());
         let script =
             Script::new(parts, found.map(|part| Some(part?.root)), Some(change), &mut self.ledger);
         let content = self.writer(&script, &entry).children(side, first.root);
@@ -190,14 +210,23 @@ impl<'a> Output<'a> {
                 .entries
                 .insert(entry, document(&parts.map(|part| part.root), &content));
         }
-        written.links.insert(pair, id.clone());
+        written.insert(pair, id.clone());
         Ok(id)
     }
 }
 
 impl Section<'_> {
     fn has_title(&self, side: usize) -> bool {
-        self.properties[side].and_then(|it| it.child("titlePg")).is_some_and(is_on)
+        is_shown("first", self.properties[side], false)
+    }
+}
+
+/// Whether a section has the pages of a type of header.
+pub(super) fn is_shown(pages: &str, section: Option<Element<'_>>, has_even_pages: bool) -> bool {
+    match pages {
+        "first" => section.and_then(|it| it.child("titlePg")).is_some_and(is_on),
+        "even" => has_even_pages,
+        _ => true,
     }
 }
 

@@ -5,11 +5,12 @@ use std::collections::{HashMap, HashSet};
 use super::definitions::Definitions;
 use super::ledger::Ledger;
 use super::package::{Package, document};
+use super::places::differences;
 use super::script::Script;
 use super::settle::CHANGES_MAX;
 use super::source::Source;
 use super::write::Writer;
-use super::{Attempt, Compared, Credits, NEW, OLD, looks};
+use super::{Attempt, Compared, Credits, NEW, OLD, SIDES, looks};
 use crate::export::{Formatting, Unfit};
 use crate::xml::{Element, is_among};
 
@@ -20,6 +21,9 @@ pub(super) struct Output<'a> {
     pub(super) package: Package<'a>,
     /// The references to headers and footers for each `sectPr` of the body, by its index.
     pub(super) references: [HashMap<usize, String>; 2],
+    /// One change for all headers, and one for all footers. The text has equal ones only once, so they cannot be
+    /// decided apart.
+    pub(super) margin_changes: [u32; 2],
     /// A last `sectPr` for an old file that has none.
     pub(super) last_section: String,
     /// The ids of the bookmarks that only the new file has.
@@ -44,6 +48,7 @@ impl<'a> Output<'a> {
             .filter_map(|it| it.number::<i32>("id"));
         let mut output = Self {
             sources,
+            margin_changes: [ledger.open(), ledger.open()],
             ledger,
             definitions: Definitions::new(sources, &body, attempt),
             package: Package::new(sources[OLD].original.file, sources[NEW].original.file),
@@ -74,15 +79,27 @@ impl<'a> Output<'a> {
     }
 
     fn finish(mut self) -> Result<Compared, Unfit> {
-        let Ledger { places, changes, untracked, replaces_objects, .. } = self.ledger;
+        let Ledger { places, changes, untracked, replaces_objects, deadline, .. } = self.ledger;
         if changes.keys().any(|id| *id >= CHANGES_MAX) {
             return Err(Unfit::Unreachable);
         }
-        let mut parts = places.parts(self.sources.map(|source| &*source.original.text));
+        let texts = self.sources.map(|source| &*source.original.text);
+        let margins = self.sources.map(Source::margin_bytes);
+        let margins_start = margins.each_ref().map(|[headers, _]| headers.start);
+        let mut parts = places.parts(SIDES.map(|side| &texts[side][..margins_start[side]]));
+        for (kind, change) in self.margin_changes.into_iter().enumerate() {
+            parts.insert(
+                change,
+                differences(texts, &SIDES.map(|side| margins[side][kind].clone()), deadline),
+            );
+        }
         let mut changes: Vec<_> = changes.into_values().collect();
         let end = self.sources.map(|it| it.original.text.len()..it.original.text.len());
         for change in &mut changes {
-            change.parts = parts.remove(&change.id).unwrap_or_else(|| vec![end.clone()]);
+            change.parts = parts
+                .remove(&change.id)
+                .filter(|it| !it.is_empty())
+                .unwrap_or_else(|| vec![end.clone()]);
         }
         changes.sort_by_key(|change| change.parts[0].clone().map(|range| range.start));
         let mut notes = Vec::new();
@@ -102,7 +119,7 @@ impl<'a> Output<'a> {
         } else {
             self.package.pack()?
         };
-        Ok(Compared { bytes, formatting, notes, changes })
+        Ok(Compared { bytes, formatting, notes, changes, margins_start })
     }
 }
 

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
+use std::time::Instant;
 
+use structure::clauses;
 use structure::diff::Hunk;
 
 use super::{NEW, OLD, SIDES};
@@ -45,6 +47,7 @@ impl Places {
 
     /// The parts of each change. No two overlap.
     pub(super) fn parts(mut self, texts: [&str; 2]) -> Parts {
+        self.kept.retain(|hunk| SIDES.into_iter().all(|side| hunk[side].end <= texts[side].len()));
         self.kept.sort_by_key(|hunk| (hunk[OLD].start, hunk[NEW].start));
         self.kept.push(texts.map(|text| text.len()..text.len()));
         self.changed.iter_mut().for_each(|pieces| pieces.sort_by_key(|piece| piece.bytes.start));
@@ -80,6 +83,15 @@ impl Places {
         }
         parts
     }
+}
+
+/// The differences of the texts within two ranges.
+pub(super) fn differences(texts: [&str; 2], ranges: &Hunk, deadline: Instant) -> Vec<Hunk> {
+    let [old, new] = SIDES.map(|side| &texts[side][ranges[side].clone()]);
+    let shifted = |hunk: Hunk| {
+        SIDES.map(|side| ranges[side].start + hunk[side].start..ranges[side].start + hunk[side].end)
+    };
+    clauses::hunks(old, new, deadline).into_iter().map(shifted).collect()
 }
 
 /// The pieces in a gap. Neighbors of one change are joined.

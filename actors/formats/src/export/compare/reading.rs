@@ -1,9 +1,12 @@
 //! What the check of a comparison looks at. It comes from the reader of imports, and not from the comparison's units.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
+use super::margins::is_shown;
+use super::package::links;
 use super::source::page_numbers;
 use crate::docx::trace::Kind;
+use crate::error::ReadError;
 use crate::export::original::Original;
 
 #[derive(Default)]
@@ -12,6 +15,8 @@ pub(super) struct Reading {
     lines: Vec<String>,
     /// Those of the headers and footers, which sections repeat.
     margins: BTreeSet<String>,
+    /// Those among `margins` that a page can show.
+    shown: BTreeSet<String>,
     labels: Vec<Label>,
     pub(super) sections: usize,
 }
@@ -22,7 +27,8 @@ struct Label {
 }
 
 impl Reading {
-    pub(super) fn of(file: &Original<'_>) -> Self {
+    pub(super) fn of(file: &Original<'_>, has_even_pages: bool) -> Result<Self, ReadError> {
+        let shown = shown_parts(file, has_even_pages)?;
         let sections =
             file.trees[0].top().all("pPr").filter(|it| it.child("sectPr").is_some()).count();
         let mut reading = Self { sections, ..Self::default() };
@@ -48,16 +54,19 @@ impl Reading {
                 .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
                 .filter(|line| !line.is_empty());
             if is_margin {
+                reading.shown.extend(lines.clone().filter(|_| shown.contains(&tokens[0].part)));
                 reading.margins.extend(lines);
             } else {
                 reading.lines.extend(lines);
             }
         }
-        reading
+        Ok(reading)
     }
 
     pub(super) fn has_words_of(&self, other: &Self) -> bool {
-        self.lines == other.lines && self.margins == other.margins
+        self.lines == other.lines
+            && self.shown.is_subset(&other.margins)
+            && other.shown.is_subset(&self.margins)
     }
 
     /// The definitions of the lists whose numbers differ in another reading with the same words.
@@ -68,4 +77,27 @@ impl Reading {
             .map(|(own, _)| own.definition.unwrap_or(0))
             .collect()
     }
+}
+
+/// The indexes of the parts with the tokens of the headers and footers that a page can show.
+fn shown_parts(file: &Original<'_>, has_even_pages: bool) -> Result<HashSet<usize>, ReadError> {
+    let parts = &file.trace.parts;
+    let links = links(file.file, &parts[0].entry)?;
+    let part = |id: &str| {
+        let entry = links.get(id)?.entry.as_ref()?;
+        let index = parts.iter().position(|part| part.entry == *entry)?;
+        Some(parts[index].repeats.unwrap_or(index))
+    };
+    let mut slots = HashMap::new();
+    let mut shown = HashSet::new();
+    for section in file.trees[0].top().all("sectPr") {
+        for reference in section.children() {
+            let Some(part) = reference.attribute("id").and_then(|id| part(&id)) else { continue };
+            slots.insert((reference.name(), reference.attribute("type").unwrap_or_default()), part);
+        }
+        let used =
+            slots.iter().filter(|((_, pages), _)| is_shown(pages, Some(section), has_even_pages));
+        shown.extend(used.map(|(_, part)| *part));
+    }
+    Ok(shown)
 }

@@ -57,6 +57,20 @@ impl<'a> Source<'a> {
         Ok(Self { original, parts, styles, numbering, has_even_pages })
     }
 
+    /// The bytes of all headers and those of all footers, each with the line breaks before them.
+    pub(super) fn margin_bytes(&self) -> [Range<usize>; 2] {
+        let text = &self.original.text;
+        let start = |names: &str| {
+            let parts = self.parts.iter().filter(|part| is_among(names, part.root.name()));
+            let first = parts.map(|part| part.all_bytes(part.root)).find_map(|bytes| {
+                Some(bytes.start + text[bytes].find(|it: char| !it.is_whitespace())?)
+            })?;
+            Some(text[..text[..first].rfind('\n').unwrap_or(0)].trim_end_matches('\n').len())
+        };
+        let [headers, footers] = ["hdr ftr", "ftr"].map(|names| start(names).unwrap_or(text.len()));
+        [headers..footers, footers..text.len()]
+    }
+
     /// The index of the header or the footer to which a section refers.
     pub(super) fn margin(&self, reference: Element<'_>) -> Option<usize> {
         let entry = self.parts[0].links.get(&*reference.attribute("id")?)?.entry.as_ref()?;

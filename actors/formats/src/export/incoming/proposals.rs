@@ -43,19 +43,29 @@ impl<'a> Differences<'a> {
     }
 
     /// Adds the differences that Word cannot track, such as those in a chart. `None` if the changes contradict the texts.
-    pub(super) fn of_files(old: &'a str, new: &'a Reading, changes: Vec<Change>) -> Option<Self> {
+    pub(super) fn of_files(
+        old: &'a str,
+        new: &'a Reading,
+        changes: Vec<Change>,
+        margins_start: [usize; 2],
+    ) -> Option<Self> {
         let mut all = Self { old, new, proposals: Vec::new(), pieces: Vec::new() };
         for Change { id, is_move, mut parts, .. } in changes {
             parts.retain(|[from, to]| old.get(from.clone()) != new.text.get(to.clone()));
             all.push(Proposal { ids: vec![id], is_move, ..Proposal::default() }, parts);
         }
         all.sort();
-        let applied = all.applied()?;
-        for [from, to] in remaining(&applied.text, new) {
-            all.push(Proposal::default(), vec![[mapped(&applied.hunks, &from), to]]);
+        let missed = |applied: Applied| {
+            let hunks = remaining(&applied.text, new).into_iter();
+            hunks
+                .map(move |[from, to]| [mapped(&applied.hunks, &from), to])
+                .filter(|[from, to]| from.start < margins_start[0] || to.start < margins_start[1])
+        };
+        for hunk in missed(all.applied()?) {
+            all.push(Proposal::default(), vec![hunk]);
         }
         all.sort();
-        remaining(&all.applied()?.text, new).is_empty().then_some(all)
+        missed(all.applied()?).next().is_none().then_some(all)
     }
 
     /// `to_text` leads from the old text to that of the version.
