@@ -54,7 +54,8 @@ impl Rows {
         Ok(())
     }
 
-    fn texts(self) -> impl Iterator<Item = String> {
+    /// The text of each row.
+    pub fn texts(self) -> impl Iterator<Item = String> {
         let words: Vec<_> = WORDS.split(' ').collect();
         let mut random = StdRng::seed_from_u64(self.seed);
         (0..self.count).map(move |_| {

@@ -1,6 +1,7 @@
 //! Benchmarks of the file readers. Files are read as a node reads them: in a parser process with its limits.
 #![expect(clippy::print_stdout, reason = "the figures are the output")]
 
+mod comparisons;
 mod large;
 mod peers;
 mod public;
@@ -21,6 +22,8 @@ enum Command {
     Public(public::Plan),
     /// Export random redlines of the DOCX files in a folder, and check them
     Redlines(redlines::Plan),
+    /// Compare public pairs of DOCX files, and accept and reject all changes
+    Comparisons(comparisons::Plan),
     /// Print files as an import reads them, as lines of JSON
     Text(text::Plan),
     /// Read a Parquet file and a .jsonl.zst that unpack to many MiB, and print the memory
@@ -39,6 +42,7 @@ fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::Public(plan) => public::run(&plan),
         Command::Redlines(plan) => redlines::run(&plan),
+        Command::Comparisons(plan) => comparisons::run(&plan),
         Command::Text(plan) => text::run(&plan),
         Command::Large { mib, keep } => large::run(mib, keep),
         Command::ParserWorker => Ok(formats::worker::run()?),

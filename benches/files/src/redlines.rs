@@ -43,11 +43,15 @@ struct Case {
 
 /// How often each outcome has occurred.
 #[derive(Default)]
-struct Counts(BTreeMap<String, usize>);
+pub(crate) struct Counts(BTreeMap<String, usize>);
 
 impl Counts {
-    fn add(&mut self, outcome: impl Into<String>, count: usize) {
+    pub(crate) fn add(&mut self, outcome: impl Into<String>, count: usize) {
         *self.0.entry(outcome.into()).or_default() += count;
+    }
+
+    pub(crate) fn print(&self) {
+        self.0.iter().for_each(|(outcome, count)| println!("{count:6}  {outcome}"));
     }
 }
 
@@ -67,7 +71,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     if let Some(folder) = &plan.soffice {
         office::check(folder, &cases, &mut parser, &mut counts)?;
     }
-    counts.0.iter().for_each(|(outcome, count)| println!("{count:6}  {outcome}"));
+    counts.print();
     Ok(())
 }
 
@@ -107,7 +111,7 @@ fn export(plan: &Plan, file: &Path, parser: &mut Parser, counts: &mut Counts) ->
 }
 
 /// Empty if the file is missing or has no text.
-fn text(parser: &mut Parser, file: &Path) -> String {
+pub(crate) fn text(parser: &mut Parser, file: &Path) -> String {
     let mut text = String::new();
     let mut each = |item| {
         if let Item::Document(document) = item {
