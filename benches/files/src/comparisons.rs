@@ -93,11 +93,12 @@ fn receive(parser: &mut Parser, files: &[PathBuf; 2], text: &str) -> Result<Rece
     Ok(parser.call(request, Source::Bytes(&body), &mut |_| ControlFlow::Continue(()))?)
 }
 
-/// Whether two texts have the same lines, cells and words. Prints the first difference.
+/// Whether two texts have the same lines, cells and words. Prints the first differences.
 fn agree(name: &str, found: &str, wanted: &str) -> bool {
     let [found, wanted] = [found, wanted].map(lines);
-    if found != wanted {
-        let at = found.iter().zip(&wanted).take_while(|(one, other)| one == other).count();
+    let differing =
+        (0..found.len().max(wanted.len())).filter(|at| found.get(*at) != wanted.get(*at));
+    for at in differing.take(SHOWN_MAX) {
         println!(
             "  {name}: line {} of {}: {:?} for {:?}",
             at + 1,

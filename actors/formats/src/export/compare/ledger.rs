@@ -127,6 +127,7 @@ impl<'a> Ledger<'a> {
             for (unit, mark) in script.stories[side].units.iter().zip(&script.marks[side]) {
                 position = position.max(unit.bytes.end);
                 let Some(mark) = *mark else { continue };
+                self.places.of_blocks.extend((unit.role == Role::End).then_some(mark.change));
                 has_objects[side] |= unit.role == Role::Object && !unit.bytes.is_empty();
                 self.add(
                     side,

@@ -84,14 +84,13 @@ impl<'a> Output<'a> {
             return Err(Unfit::Unreachable);
         }
         let texts = self.sources.map(|source| &*source.original.text);
-        let margins = self.sources.map(Source::margin_bytes);
-        let margins_start = margins.each_ref().map(|[headers, _]| headers.start);
-        let mut parts = places.parts(SIDES.map(|side| &texts[side][..margins_start[side]]));
-        for (kind, change) in self.margin_changes.into_iter().enumerate() {
-            parts.insert(
-                change,
-                differences(texts, &SIDES.map(|side| margins[side][kind].clone()), deadline),
-            );
+        let regions = self.sources.map(Source::regions);
+        let [body, footnotes, endnotes, headers, footers] =
+            std::array::from_fn(|at| SIDES.map(|side| regions[side][at].clone()));
+        let margins_start = SIDES.map(|side| headers[side].start);
+        let mut parts = places.parts(texts, &[body, footnotes, endnotes]);
+        for (change, region) in self.margin_changes.into_iter().zip([headers, footers]) {
+            parts.insert(change, differences(texts, &region, deadline));
         }
         let mut changes: Vec<_> = changes.into_values().collect();
         let end = self.sources.map(|it| it.original.text.len()..it.original.text.len());

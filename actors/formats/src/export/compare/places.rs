@@ -12,6 +12,8 @@ use super::{NEW, OLD, SIDES};
 
 #[derive(Default)]
 pub(super) struct Places {
+    /// The changes that have the end of a paragraph.
+    pub(super) of_blocks: HashSet<u32>,
     kept: Vec<Hunk>,
     changed: [Vec<Piece>; 2],
     /// Where a change is that may have no text.
@@ -26,6 +28,13 @@ struct Piece {
 struct Point {
     side: usize,
     position: usize,
+}
+
+/// The white space that comes and goes with a piece.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Separator {
+    Before,
+    After,
 }
 
 type Parts = BTreeMap<u32, Vec<Hunk>>;
@@ -45,53 +54,100 @@ impl Places {
         }
     }
 
-    /// The parts of each change. No two overlap.
-    pub(super) fn parts(mut self, texts: [&str; 2]) -> Parts {
-        self.kept.retain(|hunk| SIDES.into_iter().all(|side| hunk[side].end <= texts[side].len()));
-        self.kept.sort_by_key(|hunk| (hunk[OLD].start, hunk[NEW].start));
-        self.kept.push(texts.map(|text| text.len()..text.len()));
-        self.changed.iter_mut().for_each(|pieces| pieces.sort_by_key(|piece| piece.bytes.start));
-        let mut parts = Parts::new();
-        let mut borders = vec![[0, 0]];
-        let mut last_change = None;
-        for kept in &self.kept {
-            let done = borders[borders.len() - 1];
-            if SIDES.into_iter().any(|side| kept[side].start < done[side]) {
-                continue;
-            }
-            borders.push(SIDES.map(|side| kept[side].end));
-            let gap = SIDES.map(|side| done[side]..kept[side].start);
-            if gap.iter().all(Range::is_empty) {
-                continue;
-            }
-            let pieces = SIDES.map(|side| within(&self.changed[side], &gap[side]));
-            let [old, new] = SIDES.map(|side| texts[side][gap[side].clone()].split_whitespace());
-            if let Some(piece) = pieces.iter().flatten().last() {
-                last_change = Some(piece.change);
-                divide(texts, &trimmed(texts, gap, &pieces), &pieces, &mut parts);
-            } else if let Some(change) = last_change.filter(|_| {
-                old.clone().chain(new.clone()).any(|it| it.contains(char::is_alphabetic))
-                    && old.ne(new)
-            }) {
-                // The reader repeats a cell that spans rows.
-                parts.entry(change).or_default().push(gap);
-            }
+    /// Notes where two paired paragraphs begin or end. That keeps their changes apart from those of their neighbors.
+    pub(super) fn edge(&mut self, positions: [usize; 2]) {
+        self.kept.push(positions.map(|at| at..at));
+    }
+
+    /// The parts of each change within some regions of the texts. No two overlap.
+    pub(super) fn parts(mut self, texts: [&str; 2], regions: &[Hunk]) -> Parts {
+        self.kept.retain(|hunk| {
+            !hunk[OLD].is_empty()
+                || SIDES.into_iter().all(|side| is_edge(texts[side], hunk[side].start))
+        });
+        self.kept.sort_by_key(|hunk| [hunk[OLD].start, hunk[NEW].start, hunk[OLD].end]);
+        for side in SIDES {
+            // The line break before a region belongs to it, and not to the paragraph that it ends.
+            let is_separator = |at: usize| at > 0 && regions.iter().any(|it| it[side].start == at);
+            self.kept.retain(|hunk| !is_separator(hunk[side].start) || hunk[side].is_empty());
+            self.changed[side].retain(|piece| !is_separator(piece.bytes.start));
+            self.changed[side].sort_by_key(|piece| piece.bytes.start);
         }
+        let mut parts = Parts::new();
+        let borders: Vec<_> =
+            regions.iter().flat_map(|region| self.region(texts, region, &mut parts)).collect();
         for (change, Point { side, position }) in self.points {
             let border = borders[borders.partition_point(|it| it[side] <= position) - 1];
             parts.entry(change).or_insert_with(|| vec![border.map(|at| at..at)]);
         }
         parts
     }
+
+    /// Adds the parts of a region, and returns positions that are in none of them.
+    fn region(&self, texts: [&str; 2], region: &Hunk, parts: &mut Parts) -> Vec<[usize; 2]> {
+        let mut previous = region.clone().map(|range| range.start..range.start);
+        let end = region.clone().map(|range| range.end..range.end);
+        let mut borders = vec![SIDES.map(|side| region[side].start)];
+        let mut last_change = None;
+        for kept in self.kept.iter().chain([&end]) {
+            if SIDES.into_iter().any(|side| {
+                kept[side].start < previous[side].end || kept[side].end > region[side].end
+            }) {
+                continue;
+            }
+            let mut gap = SIDES.map(|side| previous[side].end..kept[side].start);
+            let pieces = SIDES.map(|side| within(&self.changed[side], &gap[side]));
+            last_change = pieces.iter().flatten().last().map(|it| it.change).or(last_change);
+            if self.are_last_blocks(shown(texts, &gap), &pieces) {
+                if shown(texts, &previous).iter().all(|it| matches!(*it, "\n" | " ")) {
+                    gap = SIDES.map(|side| previous[side].start..gap[side].end);
+                    borders.pop();
+                }
+                divide(texts, &gap, &pieces, Separator::Before, parts);
+            } else if pieces.iter().any(|side| !side.is_empty()) {
+                divide(texts, &trimmed(texts, gap, &pieces), &pieces, Separator::After, parts);
+            } else if let Some(change) = last_change.filter(|_| words_differ(shown(texts, &gap))) {
+                // The reader repeats a cell that spans rows.
+                parts.entry(change).or_default().push(gap);
+            }
+            borders.push(SIDES.map(|side| kept[side].end));
+            previous.clone_from(kept);
+        }
+        borders
+    }
+
+    /// Whether a gap has several changes of whole blocks at the end of a region or a cell, where no separator follows.
+    fn are_last_blocks(&self, gap: [&str; 2], pieces: &[Vec<Piece>; 2]) -> bool {
+        let changes: HashSet<_> = pieces.iter().flatten().map(|piece| piece.change).collect();
+        let is_open =
+            |side: usize| !pieces[side].is_empty() && !gap[side].ends_with(char::is_whitespace);
+        changes.len() > 1 && changes.is_subset(&self.of_blocks) && SIDES.into_iter().any(is_open)
+    }
 }
 
 /// The differences of the texts within two ranges.
 pub(super) fn differences(texts: [&str; 2], ranges: &Hunk, deadline: Instant) -> Vec<Hunk> {
-    let [old, new] = SIDES.map(|side| &texts[side][ranges[side].clone()]);
+    let [old, new] = shown(texts, ranges);
     let shifted = |hunk: Hunk| {
         SIDES.map(|side| ranges[side].start + hunk[side].start..ranges[side].start + hunk[side].end)
     };
     clauses::hunks(old, new, deadline).into_iter().map(shifted).collect()
+}
+
+fn shown<'t>(texts: [&'t str; 2], hunk: &Hunk) -> [&'t str; 2] {
+    SIDES.map(|side| &texts[side][hunk[side].clone()])
+}
+
+/// False between a word and its notation, such as `~~`.
+fn is_edge(text: &str, at: usize) -> bool {
+    [text[..at].chars().next_back(), text[at..].chars().next()]
+        .iter()
+        .any(|it| it.is_none_or(char::is_whitespace))
+}
+
+fn words_differ(texts: [&str; 2]) -> bool {
+    texts.iter().any(|text| text.contains(char::is_alphabetic))
+        && texts[OLD].split_whitespace().ne(texts[NEW].split_whitespace())
 }
 
 /// The pieces in a gap. Neighbors of one change are joined.
@@ -130,10 +186,13 @@ fn trimmed(texts: [&str; 2], gap: Hunk, pieces: &[Vec<Piece>; 2]) -> Hunk {
 }
 
 /// Shares a gap out among its changes.
-fn divide(texts: [&str; 2], gap: &Hunk, pieces: &[Vec<Piece>; 2], parts: &mut Parts) {
-    // At the end of a text or a cell, a paragraph has its separator before it.
-    let leads =
-        SIDES.map(|side| pieces[side].first().is_some_and(|it| it.bytes.start > gap[side].start));
+fn divide(
+    texts: [&str; 2],
+    gap: &Hunk,
+    pieces: &[Vec<Piece>; 2],
+    separator: Separator,
+    parts: &mut Parts,
+) {
     let mut inserting: HashSet<_> = pieces[NEW].iter().map(|piece| piece.change).collect();
     let mut rest = pieces.each_ref().map(Vec::as_slice);
     let mut done = SIDES.map(|side| gap[side].start);
@@ -150,7 +209,7 @@ fn divide(texts: [&str; 2], gap: &Hunk, pieces: &[Vec<Piece>; 2], parts: &mut Pa
             };
             rest[side] = later;
             done[side] = match later.first() {
-                Some(_) if leads[side] => {
+                Some(_) if separator == Separator::Before => {
                     piece.bytes.start + texts[side][piece.bytes.clone()].trim_end().len()
                 }
                 Some(following) => following.bytes.start,

@@ -57,18 +57,28 @@ impl<'a> Source<'a> {
         Ok(Self { original, parts, styles, numbering, has_even_pages })
     }
 
-    /// The bytes of all headers and those of all footers, each with the line breaks before them.
-    pub(super) fn margin_bytes(&self) -> [Range<usize>; 2] {
+    /// The bytes of the body, the footnotes, the endnotes, the headers and the footers, each with the line breaks before
+    /// them.
+    pub(super) fn regions(&self) -> [Range<usize>; 5] {
         let text = &self.original.text;
-        let start = |names: &str| {
-            let parts = self.parts.iter().filter(|part| is_among(names, part.root.name()));
+        let start = |name: &str| {
+            let parts = self.parts.iter().filter(|part| part.root.name() == name);
             let first = parts.map(|part| part.all_bytes(part.root)).find_map(|bytes| {
                 Some(bytes.start + text[bytes].find(|it: char| !it.is_whitespace())?)
             })?;
             Some(text[..text[..first].rfind('\n').unwrap_or(0)].trim_end_matches('\n').len())
         };
-        let [headers, footers] = ["hdr ftr", "ftr"].map(|names| start(names).unwrap_or(text.len()));
-        [headers..footers, footers..text.len()]
+        let footers = start("ftr").unwrap_or(text.len());
+        let headers = start("hdr").unwrap_or(footers);
+        let endnotes = start("endnotes").unwrap_or(headers);
+        let footnotes = start("footnotes").unwrap_or(endnotes);
+        [
+            0..footnotes,
+            footnotes..endnotes,
+            endnotes..headers,
+            headers..footers,
+            footers..text.len(),
+        ]
     }
 
     /// The index of the header or the footer to which a section refers.

@@ -86,6 +86,18 @@ fn other_runs_and_empty_paragraphs_are_no_change() {
 }
 
 #[test]
+fn a_typed_tab_that_is_saved_as_a_space_is_no_change() {
+    check_unchanged(&file(&[table(&["a\tb;c"])], &[]), &file(&[table(&["a b;c"])], &[]));
+}
+
+#[test]
+fn words_at_the_edges_of_a_paragraph_are_decided_apart_from_its_neighbors() {
+    let ours = file(&[line(&format!("Fees: {FEES}")), line(TERM)], &[]);
+    let theirs = file(&[line(LAW), line(&format!("{FEES} Always."))], &[]);
+    check(&ours, &theirs, &[&format!(">{LAW}"), "Fees:>", ">Always.", &format!("{TERM}>")]);
+}
+
+#[test]
 fn the_number_of_a_page_is_no_change() {
     let [ours, theirs] =
         ["1", "14"].map(|page| with_footer("default", &format!("Page {}", field("PAGE", page))));

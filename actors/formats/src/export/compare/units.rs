@@ -155,7 +155,8 @@ impl<'a, 's> Reader<'a, 's> {
             let key = if is_styled {
                 text.chars().flat_map(|it| [SPECIAL, it]).collect()
             } else {
-                text.to_owned()
+                // `LibreOffice` saves a tab within a text element as a space.
+                text.replace('\t', " ")
             };
             let continued = match &self.story.units[..] {
                 [.., last]

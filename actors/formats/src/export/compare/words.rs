@@ -20,6 +20,7 @@ const UNMATCHED: [&str; 2] = ["\u{1}old", "\u{1}new"];
 impl<'a> Script<'a> {
     pub(super) fn paragraphs(&mut self, lists: Lists<'_, 'a>, ledger: &mut Ledger<'_>) {
         let all = lists.map(|list| list[0].units.start..list[list.len() - 1].units.end);
+        self.note_edges(&all, ledger);
         let outer = self.joint;
         if lists.iter().any(|list| list.len() > 1) {
             self.joint = Some(self.change(ledger));
@@ -73,6 +74,17 @@ impl<'a> Script<'a> {
 
     fn units(&self, side: usize, hunk: &Hunk) -> &[Unit<'a>] {
         &self.stories[side].units[hunk[side].clone()]
+    }
+
+    fn note_edges(&self, paragraphs: &Hunk, ledger: &mut Ledger<'_>) {
+        let [old, new] = SIDES.map(|side| {
+            let content = self.units(side, paragraphs).iter().filter(|unit| unit.role != Role::End);
+            content.map(|unit| unit.bytes.clone()).fold(0..0, union)
+        });
+        if !old.is_empty() && !new.is_empty() {
+            ledger.places.edge([old.start, new.start]);
+            ledger.places.edge([old.end, new.end]);
+        }
     }
 
     fn words(&mut self, ranges: &Hunk, ledger: &mut Ledger<'_>) -> Vec<Step> {

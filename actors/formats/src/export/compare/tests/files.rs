@@ -58,8 +58,9 @@ pub(super) fn numbering(pattern: &str) -> (&'static str, String) {
 /// `;` separates cells.
 pub(super) fn table(rows: &[&str]) -> String {
     let cell = |text: &str| format!("<w:tc>{}</w:tc>", line(text));
-    let row =
-        |text: &&str| format!("<w:tr>{}</w:tr>", text.split(';').map(cell).collect::<String>());
+    let row = |text: &&str| {
+        ["<w:tr>", &Vec::from_iter(text.split(';').map(cell)).concat(), "</w:tr>"].concat()
+    };
     format!("<w:tbl>{}</w:tbl>", rows.iter().map(row).collect::<String>())
 }
 
