@@ -7,6 +7,8 @@ use super::package::document;
 use super::script::Script;
 use super::{NEW, OLD, SIDES};
 use crate::docx::trace::Kind;
+use crate::error::ReadError;
+use crate::export::pack::Draft;
 use crate::xml::Element;
 
 impl<'a> Output<'a> {
@@ -25,7 +27,6 @@ impl<'a> Output<'a> {
         });
         let mut cited = String::new();
         let mut is_changed = false;
-        // `LibreOffice` takes the notes in the order of their entry, whatever their ids are.
         let reference = format!("{kind}Reference");
         for units in body.merged(|unit| unit.element.name() == reference) {
             let roots = SIDES.map(|side| {
@@ -37,6 +38,7 @@ impl<'a> Output<'a> {
             let bytes = SIDES.map(|side| {
                 roots[side].map_or(0..0, |root| parts[side].bytes(root, Kind::NoteMark))
             });
+            self.ledger.places.note_ranks.extend(mark.map(|mark| (mark.change, cited.len())));
             match mark {
                 Some(mark) => self.ledger.add(side, bytes[side].clone(), mark),
                 None => self.ledger.places.keep(bytes),
@@ -51,8 +53,6 @@ impl<'a> Output<'a> {
         if found[OLD].is_none() {
             self.package.declare(body.parts[OLD].entry, first.entry, &plural);
         }
-        let is_separator =
-            |note: &Element<'_>| note.attribute("type").is_some_and(|kind| kind != "normal");
         let is_left = |note: &Element<'_>| {
             !is_separator(note)
                 && note.attribute("id").is_some_and(|id| notes[OLD].contains_key(&id))
@@ -67,4 +67,40 @@ impl<'a> Output<'a> {
             .entries
             .insert(first.entry.to_owned(), document(&parts.map(|part| part.root), &content));
     }
+}
+
+/// Numbers the notes of a changed entry in their order and without gaps. `LibreOffice` 7.4 takes the id of a note for
+/// its position, and would show the text of another one.
+pub(super) fn renumber(draft: &mut Draft<'_>, main: &str, entry: &str) -> Result<(), ReadError> {
+    if ![main, entry].iter().all(|name| draft.entries.contains_key(*name)) {
+        return Ok(());
+    }
+    let tree = draft.tree(entry)?;
+    let Some(root) = tree.as_ref().and_then(|tree| tree.top().children().next()) else {
+        return Ok(());
+    };
+    let Some(kind) = root.name().strip_suffix('s') else { return Ok(()) };
+    let reserved =
+        root.children().filter(is_separator).filter_map(|it| it.number::<i32>("id")).max();
+    let notes = root.children().filter(|it| !is_separator(it)).filter_map(|it| it.number("id"));
+    let ids: HashMap<i64, i64> = notes.zip(i64::from(reserved.unwrap_or(0)) + 1..).collect();
+    for (name, tag) in [(main, format!("<w:{kind}Reference ")), (entry, format!("<w:{kind} "))] {
+        let Some(xml) = draft.entries.get_mut(name) else { continue };
+        let renumbered = |piece: &str| with_id(piece, &ids).unwrap_or_else(|| piece.to_owned());
+        *xml = xml.split_inclusive(&tag).map(renumbered).collect();
+    }
+    Ok(())
+}
+
+/// Replaces the id in the tag with whose attributes some XML begins.
+fn with_id(xml: &str, ids: &HashMap<i64, i64>) -> Option<String> {
+    const ID: &str = "w:id=";
+    let start = xml[..xml.find('>')?].find(ID)? + ID.len() + 1;
+    let end = start + xml.get(start..)?.find(['"', '\''])?;
+    let id = ids.get(&xml[start..end].parse::<i64>().ok()?)?;
+    Some(format!("{}{id}{}", &xml[..start], &xml[end..]))
+}
+
+fn is_separator(note: &Element<'_>) -> bool {
+    note.attribute("type").is_some_and(|kind| kind != "normal")
 }

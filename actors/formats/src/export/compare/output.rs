@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::definitions::Definitions;
 use super::ledger::Ledger;
+use super::notes::renumber;
 use super::package::{Package, document};
 use super::places::differences;
 use super::script::Script;
@@ -66,6 +67,9 @@ impl<'a> Output<'a> {
             .draft
             .entries
             .insert(parts[OLD].entry.to_owned(), document(&parts.map(|part| part.root), &content));
+        for part in sources.iter().flat_map(|source| &source.parts[1..]) {
+            renumber(&mut output.package.draft, parts[OLD].entry, part.entry)?;
+        }
         output.finish()
     }
 

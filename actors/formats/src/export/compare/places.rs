@@ -14,6 +14,8 @@ use super::{NEW, OLD, SIDES};
 pub(super) struct Places {
     /// The changes that have the end of a paragraph.
     pub(super) of_blocks: HashSet<u32>,
+    /// For each change that inserts or deletes a note, the place of that note in the result.
+    pub(super) note_ranks: HashMap<u32, usize>,
     kept: Vec<Hunk>,
     changed: [Vec<Piece>; 2],
     /// Where a change is that may have no text.
@@ -54,9 +56,12 @@ impl Places {
         }
     }
 
-    /// Notes where two paired paragraphs begin or end. That keeps their changes apart from those of their neighbors.
-    pub(super) fn edge(&mut self, positions: [usize; 2]) {
-        self.kept.push(positions.map(|at| at..at));
+    /// Notes where two paired blocks begin and end. That keeps their changes apart from those of their neighbors.
+    pub(super) fn surround(&mut self, bytes: Hunk) {
+        if bytes.iter().all(|range| !range.is_empty()) {
+            self.kept.push(bytes.clone().map(|range| range.start..range.start));
+            self.kept.push(bytes.map(|range| range.end..range.end));
+        }
     }
 
     /// The parts of each change within some regions of the texts. No two overlap.
@@ -103,9 +108,9 @@ impl Places {
                     gap = SIDES.map(|side| previous[side].start..gap[side].end);
                     borders.pop();
                 }
-                divide(texts, &gap, &pieces, Separator::Before, parts);
+                self.divide(texts, &gap, &pieces, Separator::Before, parts);
             } else if pieces.iter().any(|side| !side.is_empty()) {
-                divide(texts, &trimmed(texts, gap, &pieces), &pieces, Separator::After, parts);
+                self.divide(texts, &trimmed(texts, gap, &pieces), &pieces, Separator::After, parts);
             } else if let Some(change) = last_change.filter(|_| words_differ(shown(texts, &gap))) {
                 // The reader repeats a cell that spans rows.
                 parts.entry(change).or_default().push(gap);
@@ -114,6 +119,51 @@ impl Places {
             previous.clone_from(kept);
         }
         borders
+    }
+
+    /// Shares a gap out among its changes.
+    fn divide(
+        &self,
+        texts: [&str; 2],
+        gap: &Hunk,
+        pieces: &[Vec<Piece>; 2],
+        separator: Separator,
+        parts: &mut Parts,
+    ) {
+        let mut inserting: HashSet<_> = pieces[NEW].iter().map(|piece| piece.change).collect();
+        let mut rest = pieces.each_ref().map(Vec::as_slice);
+        let mut done = SIDES.map(|side| gap[side].start);
+        let is_later = |old: &Piece, new: Option<&Piece>| {
+            let rank = |piece: &Piece| self.note_ranks.get(&piece.change);
+            rank(old).zip(new.and_then(rank)).is_some_and(|(old, new)| old > new)
+        };
+        while let Some(next) = rest[OLD]
+            .first()
+            .filter(|it| !inserting.contains(&it.change) && !is_later(it, rest[NEW].first()))
+            .or_else(|| rest[NEW].first())
+        {
+            inserting.remove(&next.change);
+            let start = done;
+            for side in SIDES {
+                let Some((piece, later)) =
+                    rest[side].split_first().filter(|(it, _)| it.change == next.change)
+                else {
+                    continue;
+                };
+                rest[side] = later;
+                done[side] = match later.first() {
+                    Some(_) if separator == Separator::Before => {
+                        piece.bytes.start + texts[side][piece.bytes.clone()].trim_end().len()
+                    }
+                    Some(following) => following.bytes.start,
+                    None => gap[side].end,
+                };
+            }
+            if rest.iter().all(|side| side.is_empty()) {
+                done = SIDES.map(|side| gap[side].end);
+            }
+            parts.entry(next.change).or_default().push(SIDES.map(|side| start[side]..done[side]));
+        }
     }
 
     /// Whether a gap has several changes of whole blocks at the end of a region or a cell, where no separator follows.
@@ -183,42 +233,4 @@ fn trimmed(texts: [&str; 2], gap: Hunk, pieces: &[Vec<Piece>; 2]) -> Hunk {
     });
     let after = common(old.chars().rev(), new.chars().rev());
     gap.map(|range| range.start + before..range.end - after)
-}
-
-/// Shares a gap out among its changes.
-fn divide(
-    texts: [&str; 2],
-    gap: &Hunk,
-    pieces: &[Vec<Piece>; 2],
-    separator: Separator,
-    parts: &mut Parts,
-) {
-    let mut inserting: HashSet<_> = pieces[NEW].iter().map(|piece| piece.change).collect();
-    let mut rest = pieces.each_ref().map(Vec::as_slice);
-    let mut done = SIDES.map(|side| gap[side].start);
-    while let Some(next) =
-        rest[OLD].first().filter(|it| !inserting.contains(&it.change)).or_else(|| rest[NEW].first())
-    {
-        inserting.remove(&next.change);
-        let start = done;
-        for side in SIDES {
-            let Some((piece, later)) =
-                rest[side].split_first().filter(|(it, _)| it.change == next.change)
-            else {
-                continue;
-            };
-            rest[side] = later;
-            done[side] = match later.first() {
-                Some(_) if separator == Separator::Before => {
-                    piece.bytes.start + texts[side][piece.bytes.clone()].trim_end().len()
-                }
-                Some(following) => following.bytes.start,
-                None => gap[side].end,
-            };
-        }
-        if rest.iter().all(|side| side.is_empty()) {
-            done = SIDES.map(|side| gap[side].end);
-        }
-        parts.entry(next.change).or_default().push(SIDES.map(|side| start[side]..done[side]));
-    }
 }

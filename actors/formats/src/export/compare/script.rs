@@ -144,6 +144,9 @@ impl<'a> Script<'a> {
         if old.is_paragraph() {
             return self.paragraphs(lists, ledger);
         }
+        if old.shape == "tbl" {
+            self.note_table([old, new], ledger);
+        }
         if old.element.name() == "tr" {
             for (old, new) in old
                 .children
@@ -154,7 +157,7 @@ impl<'a> Script<'a> {
                 self.pair([old, new], ledger);
             }
         } else {
-            self.blocks([&old.children, &new.children], old.element.index(), ledger);
+            self.content([&old.children, &new.children], old.element.index(), ledger);
         }
         for kind in [Kind::CellEnd, Kind::RowEnd] {
             if (kind == Kind::CellEnd) == (old.shape == "tc") {
@@ -163,6 +166,28 @@ impl<'a> Script<'a> {
                     .keep(SIDES.map(|side| self.parts[side].bytes(lists[side][0].element, kind)));
             }
         }
+    }
+
+    /// The rows of a table or the blocks of a cell. If none of them stays, they are one change.
+    fn content(&mut self, lists: Lists<'_, 'a>, parent: usize, ledger: &mut Ledger<'_>) {
+        let outer = self.joint;
+        if lists.iter().any(|list| list.len() > 1) && pairs::find(lists, ledger.deadline).is_empty()
+        {
+            self.joint = Some(self.change(ledger));
+        }
+        self.blocks(lists, parent, ledger);
+        self.joint = outer;
+    }
+
+    fn note_table(&self, tables: [&Block<'a>; 2], ledger: &mut Ledger<'_>) {
+        ledger.places.surround(SIDES.map(|side| {
+            let all = self.parts[side].all_bytes(tables[side].element);
+            let end = tables[side]
+                .children
+                .last()
+                .map(|row| self.parts[side].bytes(row.element, Kind::RowEnd));
+            all.start..end.filter(|it| !it.is_empty()).map_or(all.end, |it| it.start)
+        }));
     }
 
     /// The blocks between two pairs.

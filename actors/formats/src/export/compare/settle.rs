@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use super::notes::renumber;
 use super::package::{document, links_of};
 use crate::export::original::Original;
 use crate::export::pack::{Draft, FORMAT};
@@ -45,6 +46,9 @@ pub(super) fn settled(original: &Original<'_>, accepted: &BTreeSet<u32>) -> Resu
                 it.attribute("Id").is_some_and(|id| lost_links.contains(&*id))
             })?;
         }
+    }
+    for part in &original.trace.parts[1..] {
+        renumber(&mut draft, &original.trace.parts[0].entry, &part.entry)?;
     }
     Ok(draft.pack()?)
 }

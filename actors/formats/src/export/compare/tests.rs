@@ -128,6 +128,19 @@ fn a_new_clause_is_one_change() {
 }
 
 #[test]
+fn a_table_with_only_new_rows_is_one_change() {
+    let [ours, theirs] =
+        [["a;b", "c;d"], ["e;f", "g;h"]].map(|rows| file(&[table(&rows), line(FEES)], &[]));
+    assert_eq!(checked(&ours, &theirs).changes.len(), 1);
+}
+
+#[test]
+fn a_clause_in_the_place_of_an_empty_paragraph_is_one_change() {
+    let ours = file(&[clause(FEES), line("")], &[numbering("%1.")]);
+    check(&ours, &numbered(&[FEES, TERM]), &[&format!(">2. {TERM}")]);
+}
+
+#[test]
 fn a_moved_clause_is_one_change_with_its_new_words() {
     let theirs = numbered(&[FEES, TERM, &LAW.replace("Irish", "Maltese")]);
     let compared = checked(&numbered(&[LAW, FEES, TERM]), &theirs);
@@ -167,6 +180,12 @@ fn a_note_comes_and_goes_with_its_mark() {
     let theirs = file(&[cited(FEES, 1), cited(TERM, 2)], &[("footnotes", notes)]);
     let compared = check(&ours, &theirs, &[">[1] & >[1] In euros"]);
     assert!(!entry(&settled(&compared, &[]), "word/footnotes.xml").contains("euros"));
+    let first_id = |file: &[u8]| {
+        entry(file, BODY).split("<w:footnoteReference ").nth(1).map(|it| it[..8].to_owned())
+    };
+    for file in [&compared.bytes, &settled(&compared, &[])] {
+        assert_eq!(first_id(file).as_deref(), Some(r#"w:id="1""#));
+    }
     check(&theirs, &ours, &["[1]> & [1] In euros>"]);
 }
 

@@ -22,7 +22,9 @@ impl<'a> Script<'a> {
         let all = lists.map(|list| list[0].units.start..list[list.len() - 1].units.end);
         self.note_edges(&all, ledger);
         let outer = self.joint;
-        if lists.iter().any(|list| list.len() > 1) {
+        if lists.iter().any(|list| list.len() > 1)
+            || lists[OLD][0].is_blank != lists[NEW][0].is_blank
+        {
             self.joint = Some(self.change(ledger));
         }
         let labels = SIDES.map(|side| {
@@ -30,6 +32,7 @@ impl<'a> Script<'a> {
             start..start + usize::from(self.stories[side].units[start].role == Role::Label)
         });
         let inner = SIDES.map(|side| labels[side].end..all[side].end - 1);
+        self.note_edges(&inner, ledger);
         let mut steps = self.words(&inner, ledger);
         let ends = inner.map(|range| range.end);
         let change = self.ends(ends, &mut steps, ledger);
@@ -77,14 +80,10 @@ impl<'a> Script<'a> {
     }
 
     fn note_edges(&self, paragraphs: &Hunk, ledger: &mut Ledger<'_>) {
-        let [old, new] = SIDES.map(|side| {
+        ledger.places.surround(SIDES.map(|side| {
             let content = self.units(side, paragraphs).iter().filter(|unit| unit.role != Role::End);
             content.map(|unit| unit.bytes.clone()).fold(0..0, union)
-        });
-        if !old.is_empty() && !new.is_empty() {
-            ledger.places.edge([old.start, new.start]);
-            ledger.places.edge([old.end, new.end]);
-        }
+        }));
     }
 
     fn words(&mut self, ranges: &Hunk, ledger: &mut Ledger<'_>) -> Vec<Step> {
