@@ -1,6 +1,7 @@
 //! Brings a kept file up to the text of a version, without tracked changes.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use structure::clauses;
@@ -32,7 +33,36 @@ pub(super) fn materialize(file: &[u8], basis: &Basis, text: &str) -> Result<Mate
     if file.is_empty() {
         return Ok(plain::write(&redline)?);
     }
-    formatted::apply(&basis.settled(file)?, basis.numbers(), &redline.text(Side::New))
+    let file = basis.settled(file)?;
+    let mut text = redline.text(Side::New);
+    if basis.accepted.is_some() {
+        text = with_margins_of(&Original::read(&file)?, &text).unwrap_or(text);
+    }
+    formatted::apply(&file, basis.numbers(), &text)
+}
+
+/// A text with the headers and footers of a file, if it has the same lines there. Accepted changes can reorder them, or
+/// make two equal, which are then read once; neither is an edit.
+fn with_margins_of(file: &Original<'_>, text: &str) -> Option<String> {
+    let is_margin = |part: usize| {
+        file.trees[part].top().children().any(|root| matches!(root.name(), "hdr" | "ftr"))
+    };
+    let spans = align::spans(&file.trace.tokens, &file.text)?;
+    let first = spans.iter().find(|span| span.token.is_some_and(|it| is_margin(it.part)))?;
+    let (body, margins) = file.text.split_at(first.bytes.start);
+    let wanted = distinct_lines(margins);
+    let lines = text.split_inclusive('\n').rev();
+    let tail = lines.take_while(|line| distinct_lines(line).is_subset(&wanted));
+    let (head, tail) = text.split_at(text.len() - tail.map(str::len).sum::<usize>());
+    // A body that ends like a header would lose that line.
+    let is_distinct = !wanted.contains(body.trim_end().lines().next_back()?.trim());
+    let gap = &body[body.trim_end().len()..];
+    (is_distinct && distinct_lines(tail) == wanted)
+        .then(|| [head.trim_end(), gap, margins].concat())
+}
+
+fn distinct_lines(text: &str) -> BTreeSet<&str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).collect()
 }
 
 impl Basis {

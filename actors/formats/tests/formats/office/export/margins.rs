@@ -58,3 +58,15 @@ fn a_file_that_was_saved_again_has_no_change_from_a_text_in_the_older_order() {
     assert_eq!(export.formatting, Formatting::Kept, "{:?}", export.notes);
     assert!(ENTRIES.iter().all(|name| !entry(&export.bytes, name).contains("<w:ins ")));
 }
+
+#[test]
+fn headers_that_a_round_has_reordered_or_repeated_are_no_edit() {
+    let file = file(SECTIONS);
+    let old = Basis { bytes: file.len(), accepted: None };
+    let new = Some(Basis { accepted: Some([].into()), ..old.clone() });
+    let redline = redline("Fees\n{+Terms\n+}Order\nCover\nTerms", None);
+    let export = Export { redline, old, new, ..Export::default() };
+    let export = export::docx(&file.repeat(2), export).expect("a file");
+    assert_eq!(export.formatting, Formatting::Kept, "{:?}", export.notes);
+    assert_eq!(read(&export.bytes, false), ["Fees\nOrder\nCover\nTerms"]);
+}
