@@ -38,7 +38,7 @@ impl<'a> Output<'a> {
             let bytes = SIDES.map(|side| {
                 roots[side].map_or(0..0, |root| parts[side].bytes(root, Kind::NoteMark))
             });
-            self.ledger.places.note_ranks.extend(mark.map(|mark| (mark.change, cited.len())));
+            self.ledger.places.note_ranks[side].extend(mark.map(|mark| (mark.change, cited.len())));
             match mark {
                 Some(mark) => self.ledger.add(side, bytes[side].clone(), mark),
                 None => self.ledger.places.keep(bytes),

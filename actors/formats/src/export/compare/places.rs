@@ -15,7 +15,7 @@ pub(super) struct Places {
     /// The changes that have the end of a paragraph.
     pub(super) of_blocks: HashSet<u32>,
     /// For each change that inserts or deletes a note, the place of that note in the result.
-    pub(super) note_ranks: HashMap<u32, usize>,
+    pub(super) note_ranks: [HashMap<u32, usize>; 2],
     kept: Vec<Hunk>,
     changed: [Vec<Piece>; 2],
     /// Where a change is that may have no text.
@@ -133,18 +133,16 @@ impl Places {
         let mut inserting: HashSet<_> = pieces[NEW].iter().map(|piece| piece.change).collect();
         let mut rest = pieces.each_ref().map(Vec::as_slice);
         let mut done = SIDES.map(|side| gap[side].start);
-        let is_later = |old: &Piece, new: Option<&Piece>| {
-            let rank = |piece: &Piece| self.note_ranks.get(&piece.change);
-            rank(old).zip(new.and_then(rank)).is_some_and(|(old, new)| old > new)
-        };
-        while let Some(next) = rest[OLD]
-            .first()
-            .filter(|it| !inserting.contains(&it.change) && !is_later(it, rest[NEW].first()))
-            .or_else(|| rest[NEW].first())
-        {
+        loop {
+            let [old, new] =
+                SIDES.map(|side| self.note_ranks[side].get(&rest[side].first()?.change));
+            let earlier_note = old.zip(new).map(|(old, new)| if old < new { OLD } else { NEW });
+            let only_deletes = rest[OLD].first().is_some_and(|it| !inserting.contains(&it.change));
+            let side = earlier_note.unwrap_or(if only_deletes { OLD } else { NEW });
+            let Some(next) = rest[side].first() else { return };
             inserting.remove(&next.change);
             let start = done;
-            for side in SIDES {
+            for side in SIDES.into_iter().filter(|it| earlier_note.is_none() || *it == side) {
                 let Some((piece, later)) =
                     rest[side].split_first().filter(|(it, _)| it.change == next.change)
                 else {

@@ -149,6 +149,13 @@ fn a_moved_clause_is_one_change_with_its_new_words() {
 }
 
 #[test]
+fn the_note_of_a_moved_clause_passes_one_that_may_stay() {
+    let notes = [("footnotes", note("Of Dublin", 1) + &note("Or less", 2))];
+    let ours = [cited(LAW, 1), line(FEES), cited(TERM, 2), line("Signed")];
+    checked(&file(&ours, &notes), &file(&[line(FEES), line("Signed"), cited(LAW, 1)], &notes));
+}
+
+#[test]
 fn another_way_to_number_comes_from_the_newer_file() {
     let theirs = file(&[clause(FEES), clause(TERM)], &[numbering("Article %1")]);
     check(&numbered(&[FEES, TERM]), &theirs, &["1.>Article 1 & 2.>Article 2"]);
