@@ -46,6 +46,7 @@ from .types import (
     ClusterEvent,
     ClusterEventsQuery,
     CollectionSize,
+    Comment,
     ConfigVersion,
     ConfirmPasswordReset,
     Consumer,
@@ -71,6 +72,7 @@ from .types import (
     Credits,
     Dataset,
     DatasetsListQuery,
+    Decisions,
     DeletedRecord,
     DeletedWebhook,
     DocumentAccess,
@@ -85,7 +87,9 @@ from .types import (
     DocumentsExportQuery,
     DocumentsGetQuery,
     DocumentsListQuery,
+    DocumentsMarkupQuery,
     DocumentsPageQuery,
+    DocumentsPeopleQuery,
     DocumentsQuarantineQuery,
     DocumentsRefusedQuery,
     DocumentsSearchOneQuery,
@@ -117,6 +121,7 @@ from .types import (
     FlagValues,
     FlagVersion,
     GrantCredit,
+    Grantees,
     Handover,
     Health,
     IdentityProvider,
@@ -147,6 +152,8 @@ from .types import (
     ListQuery,
     Load,
     Marker,
+    Markup,
+    MarkupResult,
     Mbom,
     MbomKey,
     Me,
@@ -157,11 +164,14 @@ from .types import (
     ModelsCreateVersionQuery,
     ModelVersion,
     Move,
+    NewComments,
     NewErasure,
     NewFeedback,
     NewHandover,
     NewKey,
     NewOperatorKey,
+    NewRound,
+    NewSuggestions,
     NewTenant,
     NodeChange,
     Occurrence,
@@ -182,6 +192,7 @@ from .types import (
     Promotion,
     PublishedKey,
     PutAuditRetention,
+    PutCollectionAccess,
     PutConsumer,
     PutDataset,
     PutDocumentAccess,
@@ -799,7 +810,7 @@ class AsyncCollectionsApi(AsyncResource):
         *,
         idempotency_key: str | None = None,
         if_match: int | None = None,
-        **body: Unpack[PutDocumentAccess],
+        **body: Unpack[PutCollectionAccess],
     ) -> DocumentAccess:
         """Restrict a collection or open it, and replace its grants."""
         call = Call(
@@ -1075,6 +1086,40 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", f"/v1/documents/{segment(id)}/blocks", query=query)
         return await self._client.json(DocumentBlocks, call)
 
+    async def comment(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewComments],
+    ) -> MarkupResult:
+        """Comment on words, or reply to comments and suggestions."""
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/comments",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(MarkupResult, call)
+
+    async def decide(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[Decisions],
+    ) -> MarkupResult:
+        """Accept or reject suggestions, and resolve or delete comments."""
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/decisions",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(MarkupResult, call)
+
     async def diff(self, id: str, /, **query: Unpack[DocumentsDiffQuery]) -> DocumentDiff:
         """The redline that turns one version of a document into another."""
         call = Call("GET", f"/v1/documents/{segment(id)}/diff", query=query)
@@ -1104,6 +1149,11 @@ class AsyncDocumentsApi(AsyncResource):
         call = Call("GET", f"/v1/documents/{segment(id)}/lineage")
         return await self._client.json(DocumentLineage, call)
 
+    async def markup(self, id: str, /, **query: Unpack[DocumentsMarkupQuery]) -> Markup:
+        """The suggestions and comments of a document."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/markup", query=query)
+        return await self._client.json(Markup, call)
+
     async def page(self, id: str, page: int, /, **query: Unpack[DocumentsPageQuery]) -> bytes:
         """A page of the PDF or the picture that a document comes from."""
         call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
@@ -1123,6 +1173,11 @@ class AsyncDocumentsApi(AsyncResource):
         """
         call = Call("GET", f"/v1/documents/{segment(id)}/pages/{segment(page)}", query=query)
         return await save(self._client, call, path)
+
+    async def people(self, id: str, /, **query: Unpack[DocumentsPeopleQuery]) -> Grantees:
+        """Find users and groups to share a document with."""
+        call = Call("GET", f"/v1/documents/{segment(id)}/people", query=query)
+        return await self._client.json(Grantees, call)
 
     async def release(
         self,
@@ -1161,6 +1216,23 @@ class AsyncDocumentsApi(AsyncResource):
         )
         return await self._client.json(StoredDocument, call)
 
+    async def receive(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewRound],
+    ) -> MarkupResult:
+        """Take the other side's Word file as suggestions and comments."""
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/rounds",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(MarkupResult, call)
+
     def search_one(
         self,
         id: str,
@@ -1170,6 +1242,23 @@ class AsyncDocumentsApi(AsyncResource):
         """Find words in one document."""
         call = Call("GET", f"/v1/documents/{segment(id)}/search", query=query)
         return AsyncPages(self._client, Occurrence, call)
+
+    async def suggest(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[NewSuggestions],
+    ) -> MarkupResult:
+        """Suggest changes, which leave the text as it is until they are accepted."""
+        call = Call(
+            "POST",
+            f"/v1/documents/{segment(id)}/suggestions",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(MarkupResult, call)
 
     async def put_text(
         self,

@@ -19,9 +19,9 @@ CertificateRotationStatus = Literal["none", "running", "completed"]
 CertificateRotationStep = Literal["prepare", "accept", "switch", "retire"]
 Decider = Literal["model", "rules"]
 Depth = Literal["fast", "thorough"]
-#: The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also
-#: deletes and shares it.
-DocumentRole = Literal["viewer", "editor", "owner"]
+#: The role of a user on a document: a viewer reads it, a commenter also comments and suggests, an
+#: editor also changes it, and an owner also deletes and shares it.
+DocumentRole = Literal["viewer", "editor", "owner", "commenter"]
 DocumentStatus = Literal["done", "failed"]
 EntityType = Literal[
     "PERSON",
@@ -35,6 +35,8 @@ EntityType = Literal[
 ]
 FailureCode = Literal["worker_lost", "task_failed", "deadline_exceeded"]
 Feature = Literal["jobs", "documents", "answers", "extract", "analyses", "webhooks", "pipelines"]
+#: Whether a grantee is a user or a group.
+GranteeKind = Literal["user", "group"]
 #: The state of an incident.
 IncidentStatus = Literal["open", "acknowledged", "expected", "closed"]
 #: The type of an incident.
@@ -117,6 +119,9 @@ SessionMethod = Literal["password", "sso"]
 Severity = Literal["low", "medium", "high", "critical"]
 #: The work of a step.
 StepType = Literal["extract", "crawl", "scan", "anonymize", "store", "embed", "rebuild_index"]
+#: The state of a suggestion. The words of an `outdated` one have changed, so it can only be
+#: rejected.
+SuggestionState = Literal["open", "outdated", "accepted", "rejected"]
 TenantStatus = Literal["trial", "active", "suspended", "expired"]
 #: A role that every tenant has.
 UserRole = Literal["viewer", "editor", "admin"]
@@ -765,6 +770,42 @@ class CollectionSize:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Comment:
+    """A comment on some words, with its replies."""
+
+    gone: bool
+    """These words have changed, and `range` is the text in their place."""
+    id: int
+    messages: list[CommentMessage]
+    """The comment, then the replies."""
+    quote: str
+    """The words on which it was made."""
+    range: TextRange
+    resolved: bool
+    round: int | None = None
+    """The round that has brought it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CommentMessage:
+    """A comment or a reply."""
+
+    author: str
+    created_at: str
+    entered_by: str | None = None
+    """Who has made the request, if `author` is a stated name."""
+    id: int
+    """The first message of a comment has the id of the comment."""
+    internal: bool
+    """No export of the document has it, and only its author and those who may edit the document see
+    it.
+    """
+    mine: bool
+    """The caller has written it."""
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class ConfigVersion:
     """An entry in the history of a configuration."""
 
@@ -992,7 +1033,7 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "audit.recorded"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked", "audit.recorded"]]
     headers: NotRequired[dict[str, str] | None]
     """Headers of each message. Their values cannot be read later"""
     secret: NotRequired[str | None]
@@ -1067,6 +1108,21 @@ class Day:
     tokens: int
 
 
+class Decisions(TypedDict, total=False):
+    accept: Sequence[int] | None
+    """Suggestions"""
+    delete: Sequence[int] | None
+    """Replies, and comments with their replies"""
+    if_version: int | None
+    """The version that the document must have"""
+    reject: Sequence[int] | None
+    """Suggestions"""
+    reopen: Sequence[int] | None
+    """Resolved comments and rejected suggestions"""
+    resolve: Sequence[int] | None
+    """Comments"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class DeletedRecord:
     """The response to a deletion."""
@@ -1113,6 +1169,8 @@ class DocumentAccess:
 
     grants: list[DocumentGrant]
     groups: list[DocumentGroupGrant] | None = None
+    notified: int | None = None
+    """The number of users who get a mail. Only in the response to a request with `notify`."""
     restricted: bool
     """The document exists only for users with a grant, for admins and for API keys."""
     version: int
@@ -1252,6 +1310,8 @@ class DocumentsDiffQuery(TypedDict, total=False):
     """The current version if absent"""
     unit: Literal["char", "utf16"] | None
     """The unit of offsets; `char` if absent"""
+    numbers: Literal["text", "computed"] | None
+    """`computed` leaves out mere renumbering; `text` if absent"""
 
 
 class DocumentsExportQuery(TypedDict, total=False):
@@ -1260,7 +1320,13 @@ class DocumentsExportQuery(TypedDict, total=False):
     from_: int | None
     """The oldest kept version if absent"""
     to: int | None
-    """The current version if absent"""
+    """If absent, the current version with its open suggestions and shared comments"""
+    round: int | None
+    """With `original`: the other side's file of this round"""
+    suggestions: Literal["true", "false"] | None
+    """`false` leaves out the open suggestions"""
+    comments: Literal["all", "shared", "none"] | None
+    """`shared` leaves out those of kept files and of versions. No choice has internal ones"""
 
 
 class DocumentsGetQuery(TypedDict, total=False):
@@ -1285,6 +1351,8 @@ class DocumentsListQuery(TypedDict, total=False):
     """Part of the title, in any case"""
     external_id: str | None
     """Only the document with it, in `collection` or outside of any"""
+    source_sha256: str | None
+    """Only documents whose file or text has this SHA-256"""
     unread: bool | None
     """Only documents whose file was read in part, or waits for OCR"""
     limit: int | None
@@ -1295,9 +1363,21 @@ class DocumentsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
 
 
+class DocumentsMarkupQuery(TypedDict, total=False):
+    unit: Literal["char", "utf16"] | None
+    """The unit of offsets; `char` if absent"""
+    state: Literal["open", "all"] | None
+    """`all` adds decided suggestions and resolved comments"""
+
+
 class DocumentsPageQuery(TypedDict, total=False):
     version: int | None
     """The current version if absent"""
+
+
+class DocumentsPeopleQuery(TypedDict, total=False):
+    q: str | None
+    """Part of a name, a display name or a mail address, in any case"""
 
 
 class DocumentsQuarantineQuery(TypedDict, total=False):
@@ -1635,7 +1715,7 @@ class FeedEvent:
 
 
 class FeedListQuery(TypedDict, total=False):
-    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed"]] | None
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked"]] | None
     """Only events of these types"""
     after: int | None
     """Events after this `seq`; 0, the default, begins at the oldest kept"""
@@ -1746,6 +1826,30 @@ class GrantCredit(TypedDict):
     """It pays only for periods that end by then"""
     reason: str
     """The tenant sees it"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Grantee:
+    """A user or a group that can get a grant."""
+
+    display_name: str | None = None
+    email: str | None = None
+    kind: GranteeKind
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Grantees:
+    """The users and groups that match a text, the exact matches first."""
+
+    data: list[Grantee]
+
+    def __iter__(self) -> Iterator[Grantee]:
+        return iter(self.data)
+
+    async def __aiter__(self) -> AsyncIterator[Grantee]:
+        for item in self.data:
+            yield item
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2533,6 +2637,30 @@ class Marker:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Markup:
+    """The suggestions and comments of a document, in the order of its text. They share one series
+    of ids.
+    """
+
+    comments: list[Comment]
+    rounds: list[Round]
+    """The kept files of the other side, oldest first."""
+    suggestions: list[Suggestion]
+    version: int
+    """The version to whose text the ranges refer."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MarkupResult:
+    """The result of a change of the markup."""
+
+    ids: list[int]
+    """The suggestions, comments and replies that the request has added or changed."""
+    version: int
+    """The version of the document afterwards."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Mbom:
     """A signed statement that a tenant approved these results at this time."""
 
@@ -2770,6 +2898,28 @@ class MyUser:
     """Whether the user has set up a second factor."""
 
 
+class NewComment(TypedDict):
+    internal: NotRequired[bool | None]
+    """`true` if absent. With `false`, exports have the comment, and every reader sees it"""
+    old: NotRequired[str | None]
+    """The text that the `range` must have"""
+    range: NotRequired[RedlineRange | None]
+    reply_to: NotRequired[int | None]
+    """A comment or a suggestion"""
+    target: NotRequired[RedlineTarget | None]
+    text: str
+
+
+class NewComments(TypedDict):
+    author: NotRequired[str | None]
+    """The name that is shown in place of the caller's"""
+    comments: Sequence[NewComment]
+    if_version: NotRequired[int | None]
+    """The version that the document must have"""
+    unit: NotRequired[Literal["char", "utf16"] | None]
+    """The unit of offsets; `char` if absent"""
+
+
 class NewDocument(TypedDict):
     content: str
     id: str
@@ -2803,6 +2953,17 @@ class NewKey(Key):
     """A new API key. The complete key is only shown once."""
 
     api_key: str
+
+
+class NewRound(TypedDict):
+    author: NotRequired[str | None]
+    """The name for changes whose author the file does not state"""
+    base_version: NotRequired[int | None]
+    """The version that the other side has got; the current one if absent"""
+    file_id: str
+    """An uploaded DOCX"""
+    if_version: NotRequired[int | None]
+    """The version that the document must have"""
 
 
 class NewStep(TypedDict):
@@ -2858,6 +3019,28 @@ class NewStepOptions(TypedDict, total=False):
     """scan"""
     url: str | None
     """crawl: for runs without `urls`"""
+
+
+class NewSuggestion(TypedDict):
+    comment: NotRequired[str | None]
+    """The reason"""
+    internal: NotRequired[bool | None]
+    """`true` if absent. With `false`, exports have the comment, and every reader sees it"""
+    old: NotRequired[str | None]
+    """The text that the `range` must have"""
+    range: NotRequired[RedlineRange | None]
+    replacement: str
+    target: NotRequired[RedlineTarget | None]
+
+
+class NewSuggestions(TypedDict):
+    author: NotRequired[str | None]
+    """The name that is shown in place of the caller's"""
+    if_version: NotRequired[int | None]
+    """The version that the document must have"""
+    suggestions: Sequence[NewSuggestion]
+    unit: NotRequired[Literal["char", "utf16"] | None]
+    """The unit of offsets; `char` if absent"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3392,6 +3575,15 @@ class PutAuditRetention(TypedDict, total=False):
     """Older records are dropped; all are kept if absent"""
 
 
+class PutCollectionAccess(TypedDict):
+    grants: Sequence[PutDocumentGrant]
+    """They replace all earlier grants of users"""
+    groups: NotRequired[Sequence[PutGroupGrant] | None]
+    """They replace all earlier grants of groups, which stay if it is absent"""
+    restricted: bool
+    """It exists only for users with a grant, admins and API keys"""
+
+
 class PutConsumer(TypedDict):
     seq: int
     """The last event that the reader has handled"""
@@ -3411,6 +3603,8 @@ class PutDocumentAccess(TypedDict):
     """They replace all earlier grants of users"""
     groups: NotRequired[Sequence[PutGroupGrant] | None]
     """They replace all earlier grants of groups, which stay if it is absent"""
+    notify: NotRequired[bool | None]
+    """Mail a link to each user who had no grant before"""
     restricted: bool
     """It exists only for users with a grant, admins and API keys"""
 
@@ -3427,7 +3621,7 @@ class PutDocumentCollection(TypedDict, total=False):
 
 
 class PutDocumentGrant(TypedDict):
-    role: Literal["viewer", "editor", "owner"]
+    role: Literal["viewer", "commenter", "editor", "owner"]
     user: str
     """The name or the mail address of a user"""
 
@@ -3460,7 +3654,7 @@ class PutGroup(TypedDict, total=False):
 
 class PutGroupGrant(TypedDict):
     group: str
-    role: Literal["viewer", "editor", "owner"]
+    role: Literal["viewer", "commenter", "editor", "owner"]
 
 
 class PutIdentityProvider(TypedDict):
@@ -4142,6 +4336,18 @@ class RotateWebhook(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Round:
+    """A file of the other side."""
+
+    file_name: str | None = None
+    notes: list[str]
+    """Differences that no suggestion shows, such as changed links and hidden text."""
+    number: int
+    """Counts from 1."""
+    received_at: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Rule(Limit):
     """A limit, and whether it would admit the request."""
 
@@ -4730,6 +4936,33 @@ class Submitted:
     status: JobStatus
     status_url: str
     tasks: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Suggestion:
+    """A change that waits for a decision, or has got one."""
+
+    author: str
+    """A name for people to read. skep does not verify one that a file or a request has stated."""
+    changes: list[Replacement]
+    """They are decided together: a move has two, and so has a note with its mark. Only while the
+    suggestion is open does a range have the `old` text.
+    """
+    created_at: str
+    decided_by: str | None = None
+    entered_by: str | None = None
+    """Who has made the request, if `author` is a stated name."""
+    id: int
+    messages: list[CommentMessage]
+    """Its reason, and the replies."""
+    mine: bool
+    """The caller has made it."""
+    moved: bool
+    round: int | None = None
+    """The round that has brought it."""
+    state: SuggestionState
+    untracked: bool
+    """The other side has made it, or a part of it, without tracking."""
 
 
 @dataclass(frozen=True, kw_only=True)

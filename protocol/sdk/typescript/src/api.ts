@@ -38,6 +38,7 @@ import type {
   ClusterEvent,
   ClusterEventsQuery,
   CollectionSize,
+  Comment,
   ConfigVersion,
   ConfirmPasswordReset,
   Consumer,
@@ -63,6 +64,7 @@ import type {
   Credits,
   Dataset,
   DatasetsListQuery,
+  Decisions,
   DeletedRecord,
   DeletedWebhook,
   DocumentAccess,
@@ -78,7 +80,9 @@ import type {
   DocumentsExportQuery,
   DocumentsGetQuery,
   DocumentsListQuery,
+  DocumentsMarkupQuery,
   DocumentsPageQuery,
+  DocumentsPeopleQuery,
   DocumentsQuarantineQuery,
   DocumentsRefusedQuery,
   DocumentsSearchOneQuery,
@@ -109,6 +113,7 @@ import type {
   FlagVersion,
   FlagsEvaluateQuery,
   GrantCredit,
+  Grantees,
   Handover,
   Health,
   IdentityProvider,
@@ -139,6 +144,8 @@ import type {
   ListedTenant,
   Load,
   Marker,
+  Markup,
+  MarkupResult,
   Mbom,
   MbomKey,
   Me,
@@ -149,11 +156,14 @@ import type {
   ModelVersion,
   ModelsCreateVersionQuery,
   Move,
+  NewComments,
   NewErasure,
   NewFeedback,
   NewHandover,
   NewKey,
   NewOperatorKey,
+  NewRound,
+  NewSuggestions,
   NewTenant,
   NodeChange,
   Occurrence,
@@ -174,6 +184,7 @@ import type {
   Promotion,
   PublishedKey,
   PutAuditRetention,
+  PutCollectionAccess,
   PutConsumer,
   PutDataset,
   PutDocumentAccess,
@@ -651,7 +662,11 @@ export class CollectionsApi extends Resource {
   }
 
   /** Restrict a collection or open it, and replace its grants. */
-  putAccess(name: string, body: PutDocumentAccess, options?: CallOptions): Promise<DocumentAccess> {
+  putAccess(
+    name: string,
+    body: PutCollectionAccess,
+    options?: CallOptions,
+  ): Promise<DocumentAccess> {
     return this.client.json({
       method: 'PUT',
       path: path`/v1/collections/${name}/access`,
@@ -831,6 +846,26 @@ export class DocumentsApi extends Resource {
     });
   }
 
+  /** Comment on words, or reply to comments and suggestions. */
+  comment(id: string, body: NewComments, options?: CallOptions): Promise<MarkupResult> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/comments`,
+      body,
+      options,
+    });
+  }
+
+  /** Accept or reject suggestions, and resolve or delete comments. */
+  decide(id: string, body: Decisions = {}, options?: CallOptions): Promise<MarkupResult> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/decisions`,
+      body,
+      options,
+    });
+  }
+
   /** The redline that turns one version of a document into another. */
   diff(id: string, query: DocumentsDiffQuery = {}, options?: CallOptions): Promise<DocumentDiff> {
     return this.client.json({
@@ -875,6 +910,16 @@ export class DocumentsApi extends Resource {
     return this.client.json({ method: 'GET', path: path`/v1/documents/${id}/lineage`, options });
   }
 
+  /** The suggestions and comments of a document. */
+  markup(id: string, query: DocumentsMarkupQuery = {}, options?: CallOptions): Promise<Markup> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/documents/${id}/markup`,
+      query,
+      options,
+    });
+  }
+
   /** A page of the PDF or the picture that a document comes from. */
   page(
     id: string,
@@ -910,6 +955,16 @@ export class DocumentsApi extends Resource {
     });
   }
 
+  /** Find users and groups to share a document with. */
+  people(id: string, query: DocumentsPeopleQuery = {}, options?: CallOptions): Listing<Grantees> {
+    return listing(this.client, {
+      method: 'GET',
+      path: path`/v1/documents/${id}/people`,
+      query,
+      options,
+    });
+  }
+
   /** Release the sentences in a range and the title as harmless, so that answers quote them. */
   release(id: string, body: ReleasePassage, options?: CallOptions): Promise<ReleasedPassage> {
     return this.client.json({
@@ -930,12 +985,32 @@ export class DocumentsApi extends Resource {
     });
   }
 
+  /** Take the other side's Word file as suggestions and comments. */
+  receive(id: string, body: NewRound, options?: CallOptions): Promise<MarkupResult> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/rounds`,
+      body,
+      options,
+    });
+  }
+
   /** Find words in one document. */
   searchOne(id: string, query: DocumentsSearchOneQuery, options?: CallOptions): List<Occurrence> {
     return new List(this.client, {
       method: 'GET',
       path: path`/v1/documents/${id}/search`,
       query,
+      options,
+    });
+  }
+
+  /** Suggest changes, which leave the text as it is until they are accepted. */
+  suggest(id: string, body: NewSuggestions, options?: CallOptions): Promise<MarkupResult> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/documents/${id}/suggestions`,
+      body,
       options,
     });
   }

@@ -643,6 +643,39 @@ export interface CollectionSize {
   name: string;
 }
 
+/** A comment on some words, with its replies. */
+export interface Comment {
+  /** These words have changed, and `range` is the text in their place. */
+  gone: boolean;
+  id: number;
+  /** The comment, then the replies. */
+  messages: CommentMessage[];
+  /** The words on which it was made. */
+  quote: string;
+  range: TextRange;
+  resolved: boolean;
+  /** The round that has brought it. */
+  round?: number | null;
+}
+
+/** A comment or a reply. */
+export interface CommentMessage {
+  author: string;
+  created_at: string;
+  /** Who has made the request, if `author` is a stated name. */
+  entered_by?: string | null;
+  /** The first message of a comment has the id of the comment. */
+  id: number;
+  /**
+   * No export of the document has it, and only its author and those who may edit the document see
+   * it.
+   */
+  internal: boolean;
+  /** The caller has written it. */
+  mine: boolean;
+  text: string;
+}
+
 /** An entry in the history of a configuration. */
 export interface ConfigVersion {
   /** The operator key that made it, as the audit names it. */
@@ -867,7 +900,7 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'audit.recorded')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked' | 'audit.recorded')[];
   /** Headers of each message. Their values cannot be read later */
   headers?: Record<string, string>;
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
@@ -944,6 +977,21 @@ export interface Day {
 
 export type Decider = 'model' | 'rules';
 
+export interface Decisions {
+  /** Suggestions */
+  accept?: number[];
+  /** Replies, and comments with their replies */
+  delete?: number[];
+  /** The version that the document must have */
+  if_version?: number;
+  /** Suggestions */
+  reject?: number[];
+  /** Resolved comments and rejected suggestions */
+  reopen?: number[];
+  /** Comments */
+  resolve?: number[];
+}
+
 /** The response to a deletion. */
 export interface DeletedRecord {
   deleted: boolean;
@@ -982,6 +1030,8 @@ export interface DiskReport {
 export interface DocumentAccess {
   grants: DocumentGrant[];
   groups?: DocumentGroupGrant[];
+  /** The number of users who get a mail. Only in the response to a request with `notify`. */
+  notified?: number | null;
   /** The document exists only for users with a grant, for admins and for API keys. */
   restricted: boolean;
   /** Counts from 1, independently of the versions of the text. It is the entity tag. */
@@ -1124,10 +1174,10 @@ export interface DocumentResult extends Provenance {
 }
 
 /**
- * The role of a user on a document: a viewer reads it, an editor also changes it, and an owner also
- * deletes and shares it.
+ * The role of a user on a document: a viewer reads it, a commenter also comments and suggests, an
+ * editor also changes it, and an owner also deletes and shares it.
  */
-export type DocumentRole = 'viewer' | 'editor' | 'owner';
+export type DocumentRole = 'viewer' | 'editor' | 'owner' | 'commenter';
 
 export type DocumentStatus = 'done' | 'failed';
 
@@ -1167,6 +1217,8 @@ export interface DocumentsDiffQuery {
   to?: number | null | undefined;
   /** The unit of offsets; `char` if absent */
   unit?: 'char' | 'utf16' | null | undefined;
+  /** `computed` leaves out mere renumbering; `text` if absent */
+  numbers?: 'text' | 'computed' | null | undefined;
 }
 
 export interface DocumentsExportQuery {
@@ -1174,8 +1226,14 @@ export interface DocumentsExportQuery {
   format?: 'docx' | 'html' | 'original' | 'markdown' | null | undefined;
   /** The oldest kept version if absent */
   from?: number | null | undefined;
-  /** The current version if absent */
+  /** If absent, the current version with its open suggestions and shared comments */
   to?: number | null | undefined;
+  /** With `original`: the other side's file of this round */
+  round?: number | null | undefined;
+  /** `false` leaves out the open suggestions */
+  suggestions?: 'true' | 'false' | null | undefined;
+  /** `shared` leaves out those of kept files and of versions. No choice has internal ones */
+  comments?: 'all' | 'shared' | 'none' | null | undefined;
 }
 
 export interface DocumentsGetQuery {
@@ -1200,6 +1258,8 @@ export interface DocumentsListQuery {
   title?: string | null | undefined;
   /** Only the document with it, in `collection` or outside of any */
   external_id?: string | null | undefined;
+  /** Only documents whose file or text has this SHA-256 */
+  source_sha256?: string | null | undefined;
   /** Only documents whose file was read in part, or waits for OCR */
   unread?: boolean | null | undefined;
   /** Most items on the page; 50 if absent */
@@ -1210,9 +1270,21 @@ export interface DocumentsListQuery {
   cursor?: string | null | undefined;
 }
 
+export interface DocumentsMarkupQuery {
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16' | null | undefined;
+  /** `all` adds decided suggestions and resolved comments */
+  state?: 'open' | 'all' | null | undefined;
+}
+
 export interface DocumentsPageQuery {
   /** The current version if absent */
   version?: number | null | undefined;
+}
+
+export interface DocumentsPeopleQuery {
+  /** Part of a name, a display name or a mail address, in any case */
+  q?: string | null | undefined;
 }
 
 export interface DocumentsQuarantineQuery {
@@ -1567,7 +1639,7 @@ export interface FeedEvent {
 
 export interface FeedListQuery {
   /** Only events of these types */
-  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed')[] | null | undefined;
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked')[] | null | undefined;
   /** Events after this `seq`; 0, the default, begins at the oldest kept */
   after?: number | null | undefined;
   /** Instead of `after`: the stored position of this reader */
@@ -1675,6 +1747,22 @@ export interface GrantCredit {
   expires_at?: Date | string;
   /** The tenant sees it */
   reason: string;
+}
+
+/** A user or a group that can get a grant. */
+export interface Grantee {
+  display_name?: string | null;
+  email?: string | null;
+  kind: GranteeKind;
+  name: string;
+}
+
+/** Whether a grantee is a user or a group. */
+export type GranteeKind = 'user' | 'group';
+
+/** The users and groups that match a text, the exact matches first. */
+export interface Grantees {
+  data: Grantee[];
 }
 
 /** State of a replica on this node. */
@@ -2407,6 +2495,27 @@ export interface Marker {
   shard: number;
 }
 
+/**
+ * The suggestions and comments of a document, in the order of its text. They share one series of
+ * ids.
+ */
+export interface Markup {
+  comments: Comment[];
+  /** The kept files of the other side, oldest first. */
+  rounds: Round[];
+  suggestions: Suggestion[];
+  /** The version to whose text the ranges refer. */
+  version: number;
+}
+
+/** The result of a change of the markup. */
+export interface MarkupResult {
+  /** The suggestions, comments and replies that the request has added or changed. */
+  ids: number[];
+  /** The version of the document afterwards. */
+  version: number;
+}
+
 /** A signed statement that a tenant approved these results at this time. */
 export interface Mbom {
   approved_by: string;
@@ -2617,6 +2726,28 @@ export interface MyUser {
   second_factor?: boolean;
 }
 
+export interface NewComment {
+  /** `true` if absent. With `false`, exports have the comment, and every reader sees it */
+  internal?: boolean;
+  /** The text that the `range` must have */
+  old?: string;
+  range?: RedlineRange;
+  /** A comment or a suggestion */
+  reply_to?: number;
+  target?: RedlineTarget;
+  text: string;
+}
+
+export interface NewComments {
+  /** The name that is shown in place of the caller's */
+  author?: string;
+  comments: NewComment[];
+  /** The version that the document must have */
+  if_version?: number;
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
+}
+
 export interface NewDocument {
   content: string;
   id: string;
@@ -2653,6 +2784,17 @@ export interface NewKey extends Key {
 /** A new operator key. The complete key is only shown once. */
 export interface NewOperatorKey extends OperatorKey {
   api_key: string;
+}
+
+export interface NewRound {
+  /** The name for changes whose author the file does not state */
+  author?: string;
+  /** The version that the other side has got; the current one if absent */
+  base_version?: number;
+  /** An uploaded DOCX */
+  file_id: string;
+  /** The version that the document must have */
+  if_version?: number;
 }
 
 export interface NewStep {
@@ -2708,6 +2850,28 @@ export interface NewStepOptions {
   source?: 'auto' | 'prompt' | 'document';
   /** crawl: for runs without `urls` */
   url?: string;
+}
+
+export interface NewSuggestion {
+  /** The reason */
+  comment?: string;
+  /** `true` if absent. With `false`, exports have the comment, and every reader sees it */
+  internal?: boolean;
+  /** The text that the `range` must have */
+  old?: string;
+  range?: RedlineRange;
+  replacement: string;
+  target?: RedlineTarget;
+}
+
+export interface NewSuggestions {
+  /** The name that is shown in place of the caller's */
+  author?: string;
+  /** The version that the document must have */
+  if_version?: number;
+  suggestions: NewSuggestion[];
+  /** The unit of offsets; `char` if absent */
+  unit?: 'char' | 'utf16';
 }
 
 /** A new tenant and its first API key. */
@@ -3212,6 +3376,15 @@ export interface PutAuditRetention {
   retention_days?: number;
 }
 
+export interface PutCollectionAccess {
+  /** They replace all earlier grants of users */
+  grants: PutDocumentGrant[];
+  /** They replace all earlier grants of groups, which stay if it is absent */
+  groups?: PutGroupGrant[];
+  /** It exists only for users with a grant, admins and API keys */
+  restricted: boolean;
+}
+
 export interface PutConsumer {
   /** The last event that the reader has handled */
   seq: number;
@@ -3231,6 +3404,8 @@ export interface PutDocumentAccess {
   grants: PutDocumentGrant[];
   /** They replace all earlier grants of groups, which stay if it is absent */
   groups?: PutGroupGrant[];
+  /** Mail a link to each user who had no grant before */
+  notify?: boolean;
   /** It exists only for users with a grant, admins and API keys */
   restricted: boolean;
 }
@@ -3247,7 +3422,7 @@ export interface PutDocumentCollection {
 }
 
 export interface PutDocumentGrant {
-  role: 'viewer' | 'editor' | 'owner';
+  role: 'viewer' | 'commenter' | 'editor' | 'owner';
   /** The name or the mail address of a user */
   user: string;
 }
@@ -3280,7 +3455,7 @@ export interface PutGroup {
 
 export interface PutGroupGrant {
   group: string;
-  role: 'viewer' | 'editor' | 'owner';
+  role: 'viewer' | 'commenter' | 'editor' | 'owner';
 }
 
 export interface PutIdentityProvider {
@@ -3941,6 +4116,16 @@ export interface RotateWebhook {
   secret?: string;
 }
 
+/** A file of the other side. */
+export interface Round {
+  file_name?: string | null;
+  /** Differences that no suggestion shows, such as changed links and hidden text. */
+  notes: string[];
+  /** Counts from 1. */
+  number: number;
+  received_at: string;
+}
+
 /** A limit, and whether it would admit the request. */
 export interface Rule extends Limit {
   /** Whether the limit admits the request. */
@@ -4560,6 +4745,38 @@ export interface Submitted {
   status_url: string;
   tasks: number;
 }
+
+/** A change that waits for a decision, or has got one. */
+export interface Suggestion {
+  /** A name for people to read. skep does not verify one that a file or a request has stated. */
+  author: string;
+  /**
+   * They are decided together: a move has two, and so has a note with its mark. Only while the
+   * suggestion is open does a range have the `old` text.
+   */
+  changes: Replacement[];
+  created_at: string;
+  decided_by?: string | null;
+  /** Who has made the request, if `author` is a stated name. */
+  entered_by?: string | null;
+  id: number;
+  /** Its reason, and the replies. */
+  messages: CommentMessage[];
+  /** The caller has made it. */
+  mine: boolean;
+  moved: boolean;
+  /** The round that has brought it. */
+  round?: number | null;
+  state: SuggestionState;
+  /** The other side has made it, or a part of it, without tracking. */
+  untracked: boolean;
+}
+
+/**
+ * The state of a suggestion. The words of an `outdated` one have changed, so it can only be
+ * rejected.
+ */
+export type SuggestionState = 'open' | 'outdated' | 'accepted' | 'rejected';
 
 /** Totals of a scan over all pages. */
 export interface Summary {
