@@ -22,9 +22,14 @@ export async function storeNew(files, collection) {
     const same = await duplicateOf(file).catch(() => undefined);
     outcomes.push(same ? { file, collection, same } : await store({ file, collection }));
   }
+  tellStored(outcomes);
+  return outcomes;
+}
+
+/** @param {Outcome[]} outcomes */
+function tellStored(outcomes) {
   const count = outcomes.filter(({ stored }) => stored).length;
   tell(count > 0 ? `${some(count, 'document')} stored` : 'Nothing was stored. The notes say why');
-  return outcomes;
 }
 
 /** @param {Upload} upload @returns {Promise<Outcome>} */
@@ -54,7 +59,9 @@ export function Notes({ outcomes, add, remove }) {
   const storeAgain = async (/** @type {Outcome} */ outcome) => {
     remove(outcome);
     tell(`Reading ${outcome.file.name}`);
-    add([await store(outcome)]);
+    const next = await store(outcome);
+    add([next]);
+    tellStored([next]);
   };
   const lines = outcomes.flatMap((outcome) => {
     const { file, stored, same, failure } = outcome;

@@ -39,4 +39,4 @@ export function Lines({ label, set, ...props }) {
 
 /** @param {{ internal: boolean, set: (internal: boolean) => void }} props */
 export const Audience = ({ internal, set }) => html`<div><${Choice} label="Who reads it" options=${AUDIENCES} value=${internal} pick=${set} />
-  <p class="small quiet">${internal ? 'For you and the editors. No file has it.' : 'It goes out with the Word file.'}</p></div>`;
+  <p class="small quiet">${internal ? 'For you and the editors. It stays out of the Word file.' : 'It goes out with the Word file.'}</p></div>`;

@@ -3,6 +3,7 @@
 /** @import { Change, Span } from '../documents/blocks.js' */
 
 const MATCHES_MAX = 1_000;
+const CONTEXT_UNITS_MAX = 22;
 
 /** A range of the shown text in the current one, which lacks the `foreign` spans. @param {Span[]} foreign @param {Span} span */
 export function toCurrent(foreign, span) {
@@ -48,6 +49,17 @@ export function narrowed(range, old, replacement) {
     after.pop();
   }
   return { range: { start, end }, old: before.join(''), replacement: after.join('') };
+}
+
+/** The whole words on each side of a range in its line, and the number of that clause. @param {string} text @param {Span} span */
+export function contextOf(text, { start, end }) {
+  const head = text.slice(text.slice(0, start).lastIndexOf('\n') + 1, start);
+  const [tail] = text.slice(end, end + CONTEXT_UNITS_MAX + 1).split('\n');
+  const number = /^(?:\d+\.[\d.]*|\(\w{1,4}\))\s/u.exec(head)?.[0] ?? '';
+  return {
+    before: head.length - number.length > CONTEXT_UNITS_MAX ? number + head.slice(-CONTEXT_UNITS_MAX).replace(/^\S*/u, '…') : head,
+    after: tail.length > CONTEXT_UNITS_MAX ? tail.replace(/\S*$/u, '…') : tail,
+  };
 }
 
 /** The places of some words, with any case, spacing and quotes. `A ... B` reaches from A to B. @param {string} text @param {string} query */

@@ -58,8 +58,8 @@ function followText() {
   return align(first?.getAttribute('data-threads')?.split(' ')[0]);
 }
 
-/** @param {{ review: Review }} props */
-export function Threads({ review }) {
+/** @param {{ review: Review, text?: string }} props */
+export function Threads({ review, text }) {
   const { threads, pending, active } = review;
   const closed = threads.filter((thread) => !isPending(thread));
   const [showsClosed, setShowsClosed] = useState(false);
@@ -69,7 +69,7 @@ export function Threads({ review }) {
     addEventListener('scroll', followText);
     return () => removeEventListener('scroll', followText);
   }, [active]);
-  const items = (/** @type {Thread[]} */ list) => list.map((thread) => html`<${ThreadItem} key=${thread.id} thread=${thread} review=${review} />`);
+  const items = (/** @type {Thread[]} */ list) => list.map((thread) => html`<${ThreadItem} key=${thread.id} thread=${thread} review=${review} text=${text} />`);
   return html`<section class="threads" aria-label="Suggestions and comments">
     ${pending.length > 0 ? html`<ol>${items(pending)}</ol>` : html`<p class="quiet">Nothing waits for a decision.</p>`}
     ${closed.length > 0 && html`<button type="button" class="link" aria-expanded=${String(showsClosed)}

@@ -110,7 +110,8 @@ function Page({ stored, versions, markup, reload }) {
         redline
           ? html`<${Redline} id=${id} version=${newest} draft=${redline} setDraft=${setRedline} preview=${preview} setPreview=${setPreview}
               reload=${reload} stored=${showNew} close=${closeRedline} />`
-          : html`<${Panels} review=${review} history=${history} isReview=${isReview} showNew=${showNew} />`
+          : html`<${Panels} review=${review} history=${history} isReview=${isReview} showNew=${showNew}
+              text=${content.value?.version === newest ? content.value.current : undefined} />`
       }</div></div>`;
 }
 
@@ -145,8 +146,8 @@ function Older({ review, history: { view, show }, showNew }) {
     ${mayOn(stored, 'editor') && html`<button type="button" class="link" onClick=${restore}>Restore version ${view.to}</button>`}</p>`;
 }
 
-/** The threads or the versions. @param {Props & { isReview: boolean }} props */
-function Panels({ review, history, isReview, showNew }) {
+/** The threads or the versions. @param {Props & { isReview: boolean, text?: string }} props */
+function Panels({ review, history, isReview, showNew, text }) {
   const { stored, threads, active } = review;
   const [chosen, choose] = useState('review');
   const panel = isReview && threads.length > 0 ? chosen : 'history';
@@ -160,5 +161,5 @@ function Panels({ review, history, isReview, showNew }) {
   const hint = mayOn(stored, 'commenter') && html`<p class="quiet">Select words to ${mayOn(stored, 'editor') && 'edit them, '}suggest a change or comment.</p>`;
   const upload = mayUpload(stored) && html`<button type="button" class="link" onClick=${() => uploadVersion(review, showNew)}>Upload a version</button>`;
   return html`${threads.length > 0 ? html`<div><${Choice} label="Beside the text" options=${PANELS} value=${panel} pick=${pick} /></div>` : hint}
-    ${panel === 'review' ? html`<${Threads} review=${review} />` : html`<${Versions} ...${history}>${upload}<//>`}`;
+    ${panel === 'review' ? html`<${Threads} review=${review} text=${text} />` : html`<${Versions} ...${history}>${upload}<//>`}`;
 }

@@ -42,7 +42,7 @@ function List() {
     add(await storeNew(files, collection || undefined));
   };
   const pick = (collection) => change({ collection });
-  const field = (name, label, list) => html`<input class="field find" type="search" aria-label=${label} placeholder=${label} list=${list}
+  const field = (name, label, list) => html`<input class="field find" type="search" aria-label=${label} placeholder=${`Filter by ${label.toLowerCase()}`} list=${list}
     value=${view[name]} onInput=${(event) => change({ [name]: event.target.value })} />`;
   const blank = html`<${Blank} title="No documents"><p>${query.title || query.collection ? 'No document fits the filter.' : advice()}</p><//>`;
   const mayWrite = may('documents:write');
