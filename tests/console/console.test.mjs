@@ -64,7 +64,7 @@ test('a search marks the passage with an attack and no other', async () => {
   await cluster.call('POST', '/v1/documents', { title: 'plain', text: 'Hornets nest under the roof.' });
   const tab = await open(linkOf(cluster.nodes[0], cluster.tenant.api_key, 'search'));
   await heading(tab, 'Search');
-  await tab.getByRole('button', { name: 'Passages', pressed: true }).waitFor();
+  await tab.getByRole('button', { name: 'All', pressed: true }).waitFor();
   await tab.getByRole('searchbox').fill('hornets');
   await tab.getByRole('searchbox').press('Enter');
   await tab.getByRole('link', { name: 'plain' }).waitFor();

@@ -27,6 +27,16 @@ export function partOf(file, name) {
   return String(file.readUInt16LE(entry + 10) ? inflateRawSync(data) : data);
 }
 
+/** Each comment as `author: text`. */
+export function commentsOf(file) {
+  const part = file.includes('word/comments.xml') ? partOf(file, 'word/comments.xml') : '';
+  const comments = [...part.matchAll(/<w:comment [^>]*w:author="([^"]*)"[^>]*>(.*?)<\/w:comment>/gsu)];
+  return comments.map(([, author, body]) => `${author}: ${body.replace(/<[^>]*>/gu, '')}`);
+}
+
+/** The author of each tracked insertion. */
+export const insertersOf = (file) => [...partOf(file, 'word/document.xml').matchAll(/<w:ins [^>]*w:author="([^"]*)"/gu)].map(([, author]) => author);
+
 const short = (...values) => Buffer.from(new Uint16Array(values).buffer);
 const long = (...values) => Buffer.from(new Uint32Array(values).buffer);
 

@@ -99,6 +99,7 @@ test('a dropped file is renamed and moved, and a second drop of it warns', async
   await rows(3);
   await isFaultless('library');
   await press('Upload it anyway');
+  await see('1 document stored');
   await rows(4);
 });
 

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, afterEach, before, test } from 'node:test';
 import { axe, browser, start } from './cluster.mjs';
-import { partOf } from './docx.mjs';
+import { commentsOf, insertersOf, partOf } from './docx.mjs';
 import { faultsOf } from './faults.mjs';
 import { mailbox } from './mailbox.mjs';
-import { NASTY, heading, openIn } from './tabs.mjs';
+import { WITHOUT_OFFICE, openInOffice } from './office.mjs';
+import { NASTY, goTo, heading, openIn } from './tabs.mjs';
 
 const PASSWORD = 'a long password';
 const EDITOR = { email: 'counsel@example.com', display_name: 'Counsel for Customer', role: 'editor' };
@@ -15,7 +16,15 @@ const TABS_MAX = 80;
 const SHOTS = process.env.CONSOLE_SHOTS;
 const OURS = await readFile(new URL('../../node/docs/guides/contract/ours.docx', import.meta.url));
 const THEIRS = await readFile(new URL('../../node/docs/guides/contract/theirs.docx', import.meta.url));
+const THEIR_COMMENTS = [
+  'Counsel for Supplier: Our client cannot finance more than two weeks.',
+  'Counsel for Supplier: This is the limit of our insurance. Not negotiable.',
+];
+const OUR_REPLY = 'Counsel for Customer: The cap stays.';
+const THEIR_FILE = { name: 'theirs.docx', mimeType: 'application/octet-stream', buffer: THEIRS };
 
+/** The export of each negotiation. */
+const answers = [];
 let cluster;
 let chromium;
 let tab;
@@ -54,14 +63,14 @@ async function signIn({ email }) {
 
 /** Stores a text, or else our contract, and gives its path in the API. */
 async function store(text) {
-  const source = text ? { text } : { file_id: await uploadOurs() };
+  const source = text ? { text } : { file_id: await uploadFile(OURS) };
   const { id } = await cluster.call('POST', '/v1/documents', { title: 'Services', ...source });
   return `/v1/documents/${id}`;
 }
 
-async function uploadOurs() {
-  const { upload_urls: [upload] } = await cluster.call('POST', '/v1/uploads', { file_count: 1, file_names: ['ours.docx'] });
-  await fetch(upload.upload_url, { method: 'PUT', headers: upload.headers, body: OURS });
+async function uploadFile(body) {
+  const { upload_urls: [upload] } = await cluster.call('POST', '/v1/uploads', { file_count: 1, file_names: ['services.docx'] });
+  await fetch(upload.upload_url, { method: 'PUT', headers: upload.headers, body });
   return upload.file_id;
 }
 
@@ -129,18 +138,19 @@ const keyboard = {
 
 async function downloaded(hand, label, name) {
   const [download] = await Promise.all([tab.waitForEvent('download'), hand.press(button(label))]);
-  if (SHOTS) await download.saveAs(`${SHOTS}/${name}.docx`);
+  if (SHOTS && name) await download.saveAs(`${SHOTS}/${name}.docx`);
   return readFile(await download.path());
 }
 
 async function takeAndDecide(hand, name) {
   await hand.press(button('Their file'));
   const [chooser] = await Promise.all([tab.waitForEvent('filechooser'), hand.press(tab.getByLabel('Word file'))]);
-  await chooser.setFiles({ name: 'theirs.docx', mimeType: 'application/octet-stream', buffer: THEIRS });
+  await chooser.setFiles(THEIR_FILE);
   await shot(`${name}-1-file`);
   await hand.press(button('Compare'));
   await tab.getByRole('dialog').waitFor({ state: 'detached' });
   await button('3 suggestions').waitFor();
+  await beside(/2\.1 .* within deletes 30 inserts 14 days/u).waitFor();
   await shot(`${name}-2-received`);
   for (const [i, [words, decision]] of [[/(?:^|inserts )14/u, 'Accept'], [/(?:^|deletes )(?:EUR )?500/u, 'Reject'], [/(?:^|inserts )180/u, 'Reject']].entries()) {
     await hand.open(words);
@@ -177,19 +187,107 @@ for (const [name, hand, size] of [['mouse', mouse, WIDE], ['keyboard', keyboard,
     assert.equal(await textOf(path), ours.replace('30 days', '14 days'));
     assert.match(await tab.locator('.reader li:has(.internal)').textContent(), /^5\.2/u);
     await hand.press(button('Download'));
+    await see('You rejected 2 changes of theirs.');
     const file = await downloaded(hand, 'Word file', name);
     await shot(`${name}-7-download`);
-    const comments = [...partOf(file, 'word/comments.xml').matchAll(/<w:comment [^>]*w:author="([^"]*)"[^>]*>(.*?)<\/w:comment>/gsu)];
-    assert.deepEqual(comments.map(([, author, body]) => `${author}: ${body.replace(/<[^>]*>/gu, '')}`), [
-      'Counsel for Supplier: Our client cannot finance more than two weeks.',
-      'Counsel for Supplier: This is the limit of our insurance. Not negotiable.',
-      'Counsel for Customer: The cap stays.',
-    ]);
-    assert.match(partOf(file, 'word/document.xml'), /<w:ins [^>]*w:author="Counsel for Supplier"/u);
+    answers.push(file);
+    assert.deepEqual(commentsOf(file), [...THEIR_COMMENTS, OUR_REPLY]);
+    assert.deepEqual(insertersOf(file), ['Counsel for Supplier']);
     assert.doesNotMatch(partOf(await downloaded(hand, 'Clean copy', `${name}-clean`), 'word/document.xml'), /<w:(?:ins |del |comment)/u);
     await tab.keyboard.press('Escape');
   });
 }
+
+test('LibreOffice shows the authors and comments of those exports, and not the internal one', { skip: WITHOUT_OFFICE }, async () => {
+  assert.equal(answers.length, 3);
+  for (const { xml, comments, changes } of await openInOffice(answers)) {
+    assert.deepEqual(comments, [OUR_REPLY, ...THEIR_COMMENTS]);
+    assert.deepEqual(changes, ['Counsel for Supplier: deletion', 'Counsel for Supplier: insertion']);
+    assert.doesNotMatch(xml, /concede/u);
+  }
+});
+
+test('a redline of selected words deletes nothing by itself, and is exported under the name of its user', async () => {
+  const path = await store();
+  const ours = await textOf(path);
+  await visit(path);
+  await mouse.select('30 days');
+  await button('Edit').waitFor();
+  await press('Redline');
+  await press('Change the text');
+  await see('The new text is the same as the old one.');
+  await field('New text').fill('10 days');
+  await goTo(tab, 'Search');
+  await heading(tab, 'Search');
+  await tab.goBack();
+  await press('Change the text');
+  await sent();
+  assert.equal(await textOf(path), ours.replace('documents within 30', 'documents within 10'));
+  await press('Download');
+  await see('Edits up to this version are not marked');
+  await tab.getByLabel('Edits to show').selectOption('1');
+  assert.deepEqual(insertersOf(await downloaded(mouse, 'Word file')), ['Counsel for Customer']);
+});
+
+test('their file as a version keeps their name, has their comments on request, and its changes can be rejected', async () => {
+  const path = await store();
+  await visit(path);
+  await press('Upload a version');
+  await tab.getByLabel('File', { exact: true }).setInputFiles(THEIR_FILE);
+  await press('Upload');
+  await inText(/^50,000/u).waitFor();
+  await press('Download');
+  assert.deepEqual(commentsOf(await downloaded(mouse, 'Word file')), []);
+  await tab.getByLabel('Include the comments in uploaded files').check();
+  const file = await downloaded(mouse, 'Word file');
+  await shot('version');
+  assert.deepEqual(commentsOf(file), THEIR_COMMENTS);
+  assert.deepEqual(insertersOf(file), Array(3).fill('Counsel for Supplier'));
+  await press('Close');
+  await mouse.open(/^50,000/u);
+  await press('Reject');
+  await press('Change the text');
+  await sent();
+  assert.match(await textOf(path), /14 days.*EUR 500,000 in.*180 days/su);
+});
+
+test('a decision waits for an unsent reply, and the reason for a rejection goes out without the open suggestions', async () => {
+  const path = await store();
+  await cluster.call('POST', `${path}/rounds`, { file_id: await uploadFile(THEIRS) });
+  await visit(path);
+  await mouse.open(/^500,000/u);
+  await field('Reply').fill('Half a thought');
+  await press('Reject');
+  await see('Add your reply first');
+  await field('Reply').fill('');
+  await press('Reject');
+  await press('1 decided or resolved');
+  await beside('Rejected').click();
+  await field('Reply').fill('The cap stays.');
+  await press('For the other side');
+  await press('Add the reply');
+  await beside('Rejected').locator('.message').waitFor();
+  await press('Download');
+  assert.equal(insertersOf(await downloaded(mouse, 'Word file')).length, 2);
+  await shot('rejection');
+  await tab.evaluate(axe());
+  assert.deepEqual(await faultsOf(tab, 'downloads'), []);
+  await tab.getByLabel('Include 2 open suggestions').uncheck();
+  const file = await downloaded(mouse, 'Word file');
+  assert.deepEqual(insertersOf(file), []);
+  assert.deepEqual(commentsOf(file), [...THEIR_COMMENTS, OUR_REPLY]);
+});
+
+test('the suggestion of a program does not show its key', async () => {
+  const path = await store('Rent is due monthly.');
+  await fetch(`${cluster.nodes[0].http}${path}/suggestions`, {
+    method: 'POST',
+    headers: { Authorization: `Bearer ${cluster.tenant.api_key}`, 'Content-Type': 'application/json' },
+    body: JSON.stringify({ suggestions: [{ target: { text: 'monthly' }, replacement: 'weekly' }] }),
+  });
+  await visit(path);
+  assert.match(await beside('weekly').locator('.byline b').textContent(), /^a program$/iu);
+});
 
 test('a dropped file shows its untracked edit, and accepting all warns of it', async () => {
   const path = await store();
@@ -220,6 +318,7 @@ test('an edit changes the selected occurrence, after an emoji, beside a suggesti
   await suggest(path, ['500', '5']);
   await visit(path);
   await mouse.select('30 days');
+  await button('Edit').waitFor();
   await press('Redline');
   await field('New text').fill('10 days');
   await press('Change the text');
@@ -243,9 +342,11 @@ test('of two suggestions for the same words one is accepted, and the other is th
   await suggest(path, ['100', '90']);
   await visit(path);
   await beside('90').click();
+  await inText('90').waitFor();
   assert.deepEqual(await tab.locator('.reader ins').allTextContents(), ['90']);
   await press('Accept');
   await press('1 outdated suggestion');
+  await button('Reject').waitFor();
   await shot('outdated');
   assert.deepEqual(await beside('120').locator('.button').allTextContents(), ['Reject']);
 });
@@ -315,11 +416,13 @@ test('signing out deletes the drafts, and a commenter suggests but does not deci
   assert.doesNotMatch(await tab.evaluate(() => JSON.stringify([sessionStorage, localStorage])), /confidential/u);
   await inText('monthly').waitFor();
   await mouse.select('monthly');
+  await button('Suggest').waitFor();
   assert.deepEqual(await tab.locator('.head button, .floating button').allTextContents(), ['Download', 'Suggest', 'Comment']);
   await press('Suggest');
   await field('New text').fill('yearly');
   await shot('suggest');
   await press('Add the suggestion');
   await mouse.open('yearly');
+  await button('Withdraw').waitFor();
   assert.deepEqual(await beside('yearly').locator('.button').allTextContents(), ['Withdraw']);
 });

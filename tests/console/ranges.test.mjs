@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 // Node 20 takes a `.js` file outside of a package for CommonJS.
 const source = await readFile(new URL('../../node/console/markup/ranges.js', import.meta.url), 'base64');
-const { followed, matchesOf, narrowed, toCurrent, toShown, trimmed } = await import(`data:text/javascript;base64,${source}`);
+const { contextOf, followed, matchesOf, narrowed, toCurrent, toShown, trimmed } = await import(`data:text/javascript;base64,${source}`);
 
 const span = (start, end) => ({ start, end });
 
@@ -35,4 +35,11 @@ test('typed words are found with any quotes, and three dots span a passage', () 
   const text = 'The Buyer’s fee (net)\nis due.';
   const found = (query) => matchesOf(text, query).map(({ start, end }) => text.slice(start, end));
   assert.deepEqual(["buyer's", '(net) is', 'fee ... due', 'due ... fee', ' '].map(found), [['Buyer’s'], ['(net)\nis'], ['fee (net)\nis due'], [], []]);
+});
+
+test('the context of a change has its clause number and whole words, and stays in its line', () => {
+  const text = 'Fees\n2.1 The Customer shall pay each invoice within 30 days of receipt of the goods.\nTerm';
+  const at = text.indexOf('30');
+  assert.deepEqual(contextOf(text, span(at, at + 2)), { before: '2.1 … each invoice within ', after: ' days of receipt of …' });
+  assert.deepEqual(contextOf(text, span(0, 4)), { before: '', after: '' });
 });
