@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 pub use self::alignment::Alignment;
+use self::numbers::Number;
 use crate::diff::{self, DiffTag, Hunk, steps};
 
 const NUMBER_CHARS_MAX: usize = 12;
@@ -43,7 +44,13 @@ pub fn hunks(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
 /// Those of the [`hunks`] that only count anew: the numbers of clauses, and the marks of notes, that both texts have.
 #[must_use]
 pub fn renumbered(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
-    Comparison::new([old, new], deadline).renumbered()
+    Comparison::new([old, new], deadline).renumbered(Number::can_become)
+}
+
+/// As [`renumbered`], for a text that lags behind the one that Word has counted. A number needs no neighbour there.
+#[must_use]
+pub fn recounted(stale: &str, counted: &str, deadline: Instant) -> Vec<Hunk> {
+    Comparison::new([stale, counted], deadline).renumbered(Number::lags_behind)
 }
 
 /// Those of the [`hunks`] that have the form of [`renumbered`] ones, whether or not the texts count along. They may be
@@ -68,7 +75,7 @@ pub fn relabelled(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
 #[must_use]
 pub fn changes(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     let comparison = Comparison::new([old, new], deadline);
-    let renumbered: HashSet<_> = comparison.renumbered().into_iter().collect();
+    let renumbered: HashSet<_> = comparison.renumbered(Number::can_become).into_iter().collect();
     comparison.hunks.into_iter().filter(|hunk| !renumbered.contains(hunk)).collect()
 }
 
@@ -105,7 +112,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn renumbered(&self) -> Vec<Hunk> {
+    fn renumbered(&self, fits: fn(&Number<'a>, &Number<'a>, usize) -> bool) -> Vec<Hunk> {
         if self.relabelled.is_empty() {
             return Vec::new();
         }
@@ -115,7 +122,7 @@ impl<'a> Comparison<'a> {
         let mut notes = HashSet::new();
         for &[from, to] in &self.relabelled {
             let numbers = old[from].as_ref().zip(new[to].as_ref());
-            if numbers.is_some_and(|(old, new)| old.can_become(new, shift_max)) {
+            if numbers.is_some_and(|(old, new)| fits(old, new, shift_max)) {
                 let lines = [&self.lines[0][from], &self.lines[1][to]];
                 places.insert(lines.map(Line::number_bytes));
                 if lines[0].number.starts_with('[') {

@@ -99,13 +99,16 @@ pub fn accept(
     follow_accepted(markup, &applied, &Edits::new(old, &middle, hunks), &middle);
 
     let numbers = counted.into_iter().flat_map(|counted| {
-        let all = clauses::renumbered(&middle, counted, Instant::now() + COUNT_TIME);
+        let all = clauses::recounted(&middle, counted, Instant::now() + COUNT_TIME);
         all.into_iter().map(move |[from, to]| (from, &counted[to]))
     });
-    // A number that a suggestion has changed in part stays as it was typed.
+    // A number stays as it was typed if a suggestion has changed a part of it, or one of our own begins with it.
+    let own = applied.values().filter(|it| it.round.is_none() && !it.hunk[1].is_empty());
+    let typed: BTreeSet<_> = own.map(|it| it.hunk[1].start).collect();
     let is_uncut = |(number, _): &(Range<usize>, &str)| {
         edges.range(number.start + 1..).next().is_none_or(|&edge| number.end <= edge)
             && !number.is_empty()
+            && !typed.contains(&number.start)
     };
     let (text, numbers) = replaced(&middle, numbers.filter(is_uncut));
     if Unit::Char.count(&text) > TEXT_CHARS_MAX {

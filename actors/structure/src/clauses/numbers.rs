@@ -24,6 +24,7 @@ pub(super) struct Number<'a> {
     /// Whether amounts or initials have this form too.
     is_doubtful: bool,
     begins_sentence: bool,
+    has_cells: bool,
     /// Whether the text counts up to it from one.
     is_counted: bool,
     /// Whether the text has the number before or after it.
@@ -134,10 +135,21 @@ impl<'a> Number<'a> {
             readings,
             is_doubtful,
             begins_sentence,
+            has_cells: rest.contains('\t'),
             is_counted: false,
             has_neighbour: false,
         };
         (!is_other).then_some(number)
+    }
+
+    /// Whether it is stale beside the number that Word has counted. A list may have lost all its other items.
+    pub(super) fn lags_behind(&self, counted: &Self, shift_max: usize) -> bool {
+        let has_levels = !counted.readings[0].parents.is_empty();
+        let is_in_list = counted.is_counted || counted.has_neighbour || has_levels;
+        let is_item = counted.begins_sentence || !self.is_doubtful && !counted.has_cells;
+        let has_form = |it: &Reading<'_>| self.readings.iter().any(|own| own.form == it.form);
+        self.can_become(counted, shift_max)
+            || is_in_list && is_item && counted.readings.iter().any(has_form)
     }
 
     /// Whether counting explains the other number. One of the texts may have gaps and repetitions, as a redline leaves

@@ -66,6 +66,7 @@ fn amounts_years_dates_and_words_are_no_numbers() {
     ] {
         let text = |word| format!("1. Fees\n2. Term\n{}", lines.replace('#', word));
         assert_eq!(shown(renumbered, &text(old), &text(new)), [""; 0], "{lines}");
+        assert_eq!(shown(recounted, &text(old), &text(new)), [""; 0], "{lines}");
         assert_eq!(shown(changes, &text(old), &text(new)).len(), 1, "{lines}");
     }
 }
@@ -123,4 +124,16 @@ fn labels_and_marks_are_found_without_a_count() {
     let new = "(c) Pay [4] in 45 days to the bank.\nLeave.";
     assert_eq!(shown(relabelled, old, new), ["(a)>(c)", "1>4"]);
     assert_eq!(shown(relabelled, "Fees\n[2]\nTerm", "Fees\n[5]\nTerm"), ["[2]>[5]"]);
+}
+
+#[test]
+fn the_last_item_of_a_list_is_recounted() {
+    for [stale, counted] in [["(b)", "(a)"], ["(iv)", "(i)"], ["7.", "1."], ["2.3", "5.1"]] {
+        let [old, new] = [stale, counted].map(|it| format!("Fees\n{it} Tax is extra."));
+        assert_eq!(shown(recounted, &old, &new), [format!("{stale}>{counted}")]);
+    }
+    let [old, new] = ["4.3", "4.2"].map(|it| format!("4.1 Fees are due.\n{it} Tax is extra."));
+    assert_eq!(shown(recounted, &old, &new), ["4.3>4.2"]);
+    assert_eq!(shown(recounted, "Fees[2]\n[2] Net", "Fees[1]\n[1] Net"), ["2>1", "[2]>[1]"]);
+    assert_eq!(shown(recounted, "Result\n(5)\tLoss", "Result\n(1)\tLoss"), [""; 0]);
 }

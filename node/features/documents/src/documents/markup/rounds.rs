@@ -175,7 +175,7 @@ pub(super) async fn count(
     let counted = settle(before).await.map_err(refused)?;
     let text = text_at(app, tenant, &document, document.version).await?.text;
     let agrees =
-        move || clauses::renumbered(&text, &counted, Instant::now() + COUNT_TIME).is_empty();
+        move || clauses::recounted(&text, &counted, Instant::now() + COUNT_TIME).is_empty();
     if !compute(usize::MAX, agrees).await.map_err(internal)? {
         return Ok(None);
     }
