@@ -1,6 +1,7 @@
 //! Brings a kept file up to the text of a version, without tracked changes.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use structure::diff::Hunk;
 
 use super::original::Original;
 use super::redline::{Fate, Redline, Side};
-use super::{Basis, Exported, Unfit, align, compare, formatted, plain};
+use super::{Basis, Exported, Unfit, align, check, compare, formatted, incoming, plain};
 
 /// After this time, the rest of two texts counts as one change.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -51,14 +52,17 @@ fn with_margins_of(file: &Original<'_>, text: &str) -> Option<String> {
     let first = spans.iter().find(|span| span.token.is_some_and(|it| is_margin(it.part)))?;
     let (body, margins) = file.text.split_at(first.bytes.start);
     let wanted = distinct_lines(margins);
-    let lines = text.split_inclusive('\n').rev();
-    let tail = lines.take_while(|line| distinct_lines(line).is_subset(&wanted));
-    let (head, tail) = text.split_at(text.len() - tail.map(str::len).sum::<usize>());
-    // A body that ends like a header would lose that line.
-    let is_distinct = !wanted.contains(body.trim_end().lines().next_back()?.trim());
+    let tail_start = |text: &str| {
+        let lines = text.split_inclusive('\n').rev();
+        let tail = lines.take_while(|line| distinct_lines(line).is_subset(&wanted));
+        text.len() - tail.map(str::len).sum::<usize>()
+    };
+    // The body may end with lines that a header has too.
+    let shared = body[tail_start(body)..].trim();
+    let tail = text[tail_start(text)..].trim_start().strip_prefix(shared)?;
+    let head = &text[..text.len() - tail.len()];
     let gap = &body[body.trim_end().len()..];
-    (is_distinct && distinct_lines(tail) == wanted)
-        .then(|| [head.trim_end(), gap, margins].concat())
+    (distinct_lines(tail) == wanted).then(|| [head.trim_end(), gap, margins].concat())
 }
 
 fn distinct_lines(text: &str) -> BTreeSet<&str> {
@@ -93,9 +97,28 @@ pub(super) fn difference(
     if old == new {
         return Ok(None);
     }
+    let hunks = joined(clauses::hunks(&old, new, deadline), &old);
+    if numbers == Numbers::Counted {
+        // The reader trims empty lines and cells at the end of the body, and accepted changes move that end.
+        let is_layout = |[from, to]: &Hunk| {
+            let both = [&old[from.clone()], &new[to.clone()]];
+            both.iter().all(|it| it.trim_matches(['\n', '\t']).is_empty())
+                && incoming::is_spacing(&old, from, both[1])
+        };
+        let needed: Vec<_> = hunks.iter().filter(|it| !is_layout(it)).cloned().collect();
+        let is_changed = !needed.is_empty();
+        let redline = redline(&old, new, needed);
+        if check::lines(&redline.text(Side::New)).eq(check::lines(new)) {
+            return Ok(is_changed.then_some(redline));
+        }
+    }
+    Ok(Some(redline(&old, new, hunks)))
+}
+
+fn redline(old: &str, new: &str, hunks: Vec<Hunk>) -> Redline {
     let mut pieces = Vec::new();
     let mut done = 0;
-    for [deleted, inserted] in joined(clauses::hunks(&old, new, deadline), &old) {
+    for [deleted, inserted] in hunks {
         pieces.push((&old[done..deleted.start], Fate::Kept));
         done = deleted.end;
         pieces.extend([(&old[deleted], Fate::Deleted(0)), (&new[inserted], Fate::Inserted(0))]);
@@ -103,7 +126,7 @@ pub(super) fn difference(
     pieces.push((&old[done..], Fate::Kept));
     let mut redline = Redline::new(pieces, Vec::new());
     redline.replace_forbidden();
-    Ok(Some(redline))
+    redline
 }
 
 /// Joins the changes that only a space separates.
@@ -132,17 +155,34 @@ fn adopt_numbers(
         span.source.start == 0 && span.token.is_some_and(|token| token.kind.is_counted())
     };
     let places: Vec<_> = spans.iter().filter(is_number).map(|span| span.bytes.clone()).collect();
-    let hunks = clauses::relabelled(&original.text, new, deadline);
+    let of_lines = clauses::relabelled(&original.text, new, deadline);
+    // A cell has its paragraphs on one line, so their numbers are mere words to a comparison of texts.
+    let of_cells = LazyCell::new(|| {
+        let mut hunks = clauses::hunks(&original.text, new, deadline);
+        hunks.retain(|[from, to]| is_numeral(&old[from.clone()]) && is_numeral(&new[to.clone()]));
+        hunks
+    });
     let counted = original.trace.tokens.iter_mut().filter(|token| token.kind.is_counted());
     let mut text = String::new();
     let mut done = 0;
     for (token, place) in counted.zip(places) {
-        let next = hunks.get(hunks.partition_point(|[old, _]| old.start < place.start));
-        let Some([from, to]) = next.filter(|[old, _]| old.end <= place.end) else { continue };
-        let number = &new[to.clone()];
+        let within = |hunks: &[Hunk]| {
+            let next = hunks.get(hunks.partition_point(|[old, _]| old.start < place.start));
+            next.filter(|[old, _]| old.end <= place.end).cloned()
+        };
+        let found = within(&of_lines).or_else(|| token.is_in_row.then(|| within(&of_cells))?);
+        let Some([from, to]) = found else { continue };
+        let number = &new[to];
         token.text.replace_range(from.start - place.start..from.end - place.start, number);
         text.extend([&old[done..from.start], number]);
         done = from.end;
     }
     Ok(text + &original.text[done..])
+}
+
+/// Whether a word is like `2.1`, `b` or `iv`.
+fn is_numeral(word: &str) -> bool {
+    let is_made_of = |signs: &str| word.chars().all(|sign| signs.contains(sign));
+    word.starts_with(|sign: char| sign.is_ascii_alphanumeric())
+        && (word.len() == 1 || ["0123456789.", "ivxl", "IVXL"].into_iter().any(is_made_of))
 }

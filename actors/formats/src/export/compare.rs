@@ -25,13 +25,15 @@ mod write;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Instant;
 
 use structure::diff::Hunk;
 
-use self::output::Output;
+use self::output::{Output, Written};
 use self::reading::Reading;
 pub(super) use self::settle::settle;
 use self::source::Source;
+use super::basis::TIME_LIMIT;
 use super::original::Original;
 use super::{Formatting, Revision, Unfit};
 
@@ -58,9 +60,10 @@ pub(super) struct Compared {
     pub(super) formatting: Formatting,
     pub(super) notes: Vec<String>,
     pub(super) changes: Vec<Change>,
-    /// Where the headers and footers begin in the two texts. Beyond the changes, they differ only in the numbers of pages
-    /// and in text that no page shows.
+    /// Where the headers and footers begin in the two texts.
     pub(super) margins_start: [usize; 2],
+    /// The new text of the changes: that of the new file, with the headers and footers that accepting them gives.
+    pub(super) text: String,
 }
 
 /// One thing for a person to decide.
@@ -97,9 +100,12 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
     let mut attempt =
         Attempt { tracks_sections: old.sections != new.sections, ..Attempt::default() };
     for _ in 0..ATTEMPTS_MAX {
-        let compared = Output::write(sources.each_ref(), &credits, &attempt)?;
+        let Written { mut compared, margin_changes } =
+            Output::write(sources.each_ref(), &credits, &attempt)?;
         let result = Original::read(&compared.bytes)?;
-        let accepted = read(&result, &compared.changes, has_even_pages)?;
+        let file = settle::settled(&result, &compared.changes.iter().map(|it| it.id).collect())?;
+        let file = Original::read(&file)?;
+        let accepted = Reading::of(&file, has_even_pages)?;
         if !new.has_words_of(&accepted) || new.sections != accepted.sections {
             if std::mem::replace(&mut attempt.tracks_sections, true) {
                 break;
@@ -108,8 +114,10 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
         }
         let miscounted = new.miscounted(&accepted);
         if miscounted.is_empty() {
-            let rejected = read(&result, &[], has_even_pages)?;
+            let rejected = settle::settled(&result, &BTreeSet::new())?;
+            let rejected = Reading::of(&Original::read(&rejected)?, has_even_pages)?;
             let is_old = old.has_words_of(&rejected) && old.miscounted(&rejected).is_empty();
+            compared.place_margins(margin_changes, &sources[OLD], &file)?;
             return if is_old { Ok(compared) } else { Err(Unfit::Unreachable) };
         }
         if miscounted.is_subset(&attempt.new_lists) {
@@ -120,13 +128,34 @@ pub(super) fn compare(old: &[u8], new: &[u8], credits: &Credits) -> Result<Compa
     Err(Unfit::Unreachable)
 }
 
-fn read(
-    result: &Original<'_>,
-    accepted: &[Change],
-    has_even_pages: bool,
-) -> Result<Reading, Unfit> {
-    let file = settle::settled(result, &accepted.iter().map(|change| change.id).collect())?;
-    Ok(Reading::of(&Original::read(&file)?, has_even_pages)?)
+impl Compared {
+    /// Gives the changes of the headers and of the footers their parts. The new file cannot tell them: it has other
+    /// numbers of pages, and repeats a footer for each of them.
+    fn place_margins(
+        &mut self,
+        ids: [u32; 2],
+        old: &Source<'_>,
+        accepted: &Original<'_>,
+    ) -> Result<(), Unfit> {
+        let [.., old_headers, old_footers] = old.regions();
+        let [.., headers, footers] = Source::read(accepted)?.regions();
+        for (id, [from, to]) in
+            ids.into_iter().zip([[old_headers, headers], [old_footers, footers]])
+        {
+            let region = [from, self.text.len()..self.text.len() + to.len()];
+            self.text += &accepted.text[to];
+            if let Some(change) = self.changes.iter_mut().find(|it| it.id == id) {
+                let texts = [&*old.original.text, &self.text];
+                change.parts = places::differences(texts, &region, Instant::now() + TIME_LIMIT);
+            }
+        }
+        let end = [old.original.text.len(), self.text.len()].map(|at| at..at);
+        for change in self.changes.iter_mut().filter(|it| it.parts.is_empty()) {
+            change.parts.push(end.clone());
+        }
+        self.changes.sort_by_key(|change| change.parts[0].clone().map(|range| range.start));
+        Ok(())
+    }
 }
 
 impl Credits {

@@ -16,9 +16,10 @@ use structure::clauses;
 
 use self::base::Base;
 use self::edits::{Cause, Edits};
+pub(super) use self::places::is_spacing;
 use self::proposals::Differences;
 use self::reading::{Marked, Reading, Stretch};
-use super::compare::{self, Credits};
+use super::compare::{self, Change, Credits};
 use super::original::Original;
 use super::pack::FORMAT;
 use super::{Part, Receive, Received, Thread, Unfit, basis, check, comments, references, resolve};
@@ -27,6 +28,7 @@ use crate::error::ReadError;
 
 const NOTES_MAX: usize = 50;
 const NOTE_CHARS_MAX: usize = 300;
+const QUOTE_BYTES_MAX: usize = 40;
 /// Time for one comparison of texts. After it the result is coarser, and more counts as untracked.
 const COMPARISON_TIME: Duration = Duration::from_secs(3);
 
@@ -102,16 +104,20 @@ fn compare_files(
     received.notes.extend(references::note(old.file, new.file));
     let edits = Edits::find(&old.text, &Marked::new(&marked), &new.text)?;
     let compared = compare::compare(old.file, new.file, &edits.credits([&old.text, &new.text]))?;
-    let reading = Marked::new(&new).accepted()?;
+    let mut reading = Marked::new(&new).accepted()?;
+    let [_, margins_start] = compared.margins_start;
+    reading.stretches.retain(|it| it.bytes.end <= margins_start);
+    reading.text = compared.text;
+    let textless = textless_notes(&old.text, &reading.text, &compared.changes);
     let differences =
         Differences::of_files(&old.text, &reading, compared.changes, compared.margins_start)
             .ok_or(Unfit::Unusual)?;
     let to_text = clauses::hunks(&old.text, &request.text, deadline());
-    realign(&mut received.threads, &marked.text, &new.text);
+    realign(&mut received.threads, &marked.text, &reading.text);
     differences.place(&mut received.threads, &to_text);
     received.changes = differences.proposals(&edits, &to_text);
     received.comparison = compared.bytes;
-    received.notes.extend(compared.notes);
+    received.notes.extend(textless.into_iter().chain(compared.notes));
     Ok(())
 }
 
@@ -136,6 +142,24 @@ fn compare_texts(ours: &str, theirs: &[u8], received: &mut Received) -> Result<(
     differences.place(&mut received.threads, &[]);
     received.changes = differences.proposals(&edits, &[]);
     Ok(())
+}
+
+/// Names the changes that cannot become proposals, because a proposal replaces text.
+fn textless_notes(old: &str, new: &str, changes: &[Change]) -> Vec<String> {
+    let is_textless = |change: &&Change| {
+        change.parts.iter().all(|[from, to]| old.get(from.clone()) == new.get(to.clone()))
+    };
+    let note = |change: &Change| {
+        let before = old.get(..change.parts.first()?[0].start)?.trim_end();
+        let start = before.ceil_char_boundary(before.len().saturating_sub(QUOTE_BYTES_MAX));
+        let words = before[start..].lines().next_back();
+        let place =
+            words.map_or_else(|| "at the beginning".to_owned(), |it| format!("after {it:?}"));
+        Some(format!(
+            "no suggestion has their change of a picture, a section break or a list {place}"
+        ))
+    };
+    changes.iter().filter(is_textless).filter_map(note).collect()
 }
 
 /// Accepting the changes of a file can leave other empty lines than reading over them.

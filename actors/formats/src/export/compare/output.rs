@@ -6,7 +6,6 @@ use super::definitions::Definitions;
 use super::ledger::Ledger;
 use super::notes::renumber;
 use super::package::{Package, document};
-use super::places::differences;
 use super::script::Script;
 use super::settle::CHANGES_MAX;
 use super::source::Source;
@@ -33,13 +32,18 @@ pub(super) struct Output<'a> {
     pub(super) offset: i64,
 }
 
+/// A comparison that is not checked yet. Its text and its parts end before the headers.
+pub(super) struct Written {
+    pub(super) compared: Compared,
+    pub(super) margin_changes: [u32; 2],
+}
+
 impl<'a> Output<'a> {
-    /// A comparison that is not checked yet.
     pub(super) fn write(
         sources: [&'a Source<'a>; 2],
         credits: &'a Credits,
         attempt: &'a Attempt,
-    ) -> Result<Compared, Unfit> {
+    ) -> Result<Written, Unfit> {
         let mut ledger = Ledger::new(credits, attempt);
         let parts = sources.map(|source| &source.parts[0]);
         let body = Script::new(parts, parts.map(|part| part.root.child("body")), None, &mut ledger);
@@ -82,29 +86,21 @@ impl<'a> Output<'a> {
         Writer { output: self, script, entry, opened: HashSet::new(), moves: Default::default() }
     }
 
-    fn finish(mut self) -> Result<Compared, Unfit> {
-        let Ledger { places, changes, untracked, replaces_objects, deadline, .. } = self.ledger;
+    fn finish(mut self) -> Result<Written, Unfit> {
+        let Ledger { places, changes, untracked, replaces_objects, .. } = self.ledger;
         if changes.keys().any(|id| *id >= CHANGES_MAX) {
             return Err(Unfit::Unreachable);
         }
         let texts = self.sources.map(|source| &*source.original.text);
         let regions = self.sources.map(Source::regions);
-        let [body, footnotes, endnotes, headers, footers] =
+        let [body, footnotes, endnotes, headers] =
             std::array::from_fn(|at| SIDES.map(|side| regions[side][at].clone()));
         let margins_start = SIDES.map(|side| headers[side].start);
         let mut parts = places.parts(texts, &[body, footnotes, endnotes]);
-        for (change, region) in self.margin_changes.into_iter().zip([headers, footers]) {
-            parts.insert(change, differences(texts, &region, deadline));
-        }
         let mut changes: Vec<_> = changes.into_values().collect();
-        let end = self.sources.map(|it| it.original.text.len()..it.original.text.len());
         for change in &mut changes {
-            change.parts = parts
-                .remove(&change.id)
-                .filter(|it| !it.is_empty())
-                .unwrap_or_else(|| vec![end.clone()]);
+            change.parts = parts.remove(&change.id).unwrap_or_default();
         }
-        changes.sort_by_key(|change| change.parts[0].clone().map(|range| range.start));
         let mut notes = Vec::new();
         if !untracked.is_empty() {
             let kinds = Vec::from_iter(untracked).join(" and ");
@@ -122,7 +118,9 @@ impl<'a> Output<'a> {
         } else {
             self.package.pack()?
         };
-        Ok(Compared { bytes, formatting, notes, changes, margins_start })
+        let text = texts[NEW][..margins_start[NEW]].to_owned();
+        let compared = Compared { bytes, formatting, notes, changes, margins_start, text };
+        Ok(Written { compared, margin_changes: self.margin_changes })
     }
 }
 

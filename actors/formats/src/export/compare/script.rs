@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
+use structure::diff::Hunk;
+
 use super::ledger::{Ledger, Mark};
 use super::pairs::{self, Lists};
 use super::source::Part;
@@ -71,7 +73,7 @@ impl<'a> Script<'a> {
             single: Default::default(),
             joint,
         };
-        script.blocks([&blocks[OLD], &blocks[NEW]], roots[OLD].map_or(0, Element::index), ledger);
+        script.content([&blocks[OLD], &blocks[NEW]], roots[OLD].map_or(0, Element::index), ledger);
         script.find_moves(ledger);
         ledger.record(&script);
         script
@@ -129,10 +131,16 @@ impl<'a> Script<'a> {
         }
     }
 
-    fn blocks(&mut self, lists: Lists<'_, 'a>, parent: usize, ledger: &mut Ledger<'_>) {
+    fn blocks(
+        &mut self,
+        lists: Lists<'_, 'a>,
+        pairs: Vec<Hunk>,
+        parent: usize,
+        ledger: &mut Ledger<'_>,
+    ) {
         let mut done = [0, 0];
         let end = lists.map(|list| list.len()..list.len());
-        for pair in pairs::find(lists, ledger.deadline).into_iter().chain([end]) {
+        for pair in pairs.into_iter().chain([end]) {
             self.gap(lists, SIDES.map(|side| done[side]..pair[side].start), parent, ledger);
             done = SIDES.map(|side| pair[side].end);
             self.pair(SIDES.map(|side| &lists[side][pair[side].clone()]), ledger);
@@ -168,14 +176,15 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// The rows of a table or the blocks of a cell. If none of them stays, they are one change.
+    /// The rows of a table, or the blocks of a cell or a story. If none of them stays, they are one change: their text
+    /// has one separator too few for each to have its own.
     fn content(&mut self, lists: Lists<'_, 'a>, parent: usize, ledger: &mut Ledger<'_>) {
         let outer = self.joint;
-        if lists.iter().any(|list| list.len() > 1) && pairs::find(lists, ledger.deadline).is_empty()
-        {
+        let pairs = pairs::find(lists, ledger.deadline);
+        if lists.iter().any(|list| list.len() > 1) && pairs.is_empty() {
             self.joint = Some(self.change(ledger));
         }
-        self.blocks(lists, parent, ledger);
+        self.blocks(lists, pairs, parent, ledger);
         self.joint = outer;
     }
 

@@ -2,6 +2,7 @@
 
 mod files;
 mod random;
+mod rounds;
 
 use self::files::{
     BODY, cited, clause, entry, field, file, line, note, numbering, section, styled, table,
@@ -44,7 +45,11 @@ fn checked(ours: &[u8], theirs: &[u8]) -> Compared {
         |text: String| lines(&text.replace(char::is_numeric, "")).collect::<Vec<_>>().join("\n");
     for at in 0..all.len() {
         for some in [&all[at..=at], &[&all[..at], &all[at + 1..]].concat()] {
-            assert_eq!(uncounted(applied(&old, &new, some)), uncounted(result(some)), "{context}");
+            assert_eq!(
+                uncounted(applied(&old, &compared.text, some)),
+                uncounted(result(some)),
+                "{context}"
+            );
         }
     }
     compared
@@ -54,7 +59,8 @@ fn checked(ours: &[u8], theirs: &[u8]) -> Compared {
 #[track_caller]
 fn check(ours: &[u8], theirs: &[u8], wanted: &[&str]) -> Compared {
     let compared = checked(ours, theirs);
-    let [old, new] = [ours, theirs].map(text);
+    let old = text(ours);
+    let new = &compared.text;
     let shown = |change: &Change| {
         let parts = change.parts.iter().cloned();
         Vec::from_iter(parts.map(|[from, to]| format!("{}>{}", old[from].trim(), new[to].trim())))
@@ -221,4 +227,12 @@ fn other_formatting_of_the_same_words_gets_a_note() {
 fn a_stored_comparison_is_settled_by_the_ids_of_its_marks() {
     let marked = r#"<w:ins w:id="65537">|a|</w:ins><w:ins w:id="65538">|b|</w:ins><w:ins w:id="131073">|c|</w:ins>"#;
     assert_eq!(text(&settle(&file(&[line(marked)], &[]), &[1].into()).expect("a file")), "ac");
+}
+
+#[test]
+fn bodies_that_share_no_paragraph_are_one_change() {
+    let theirs = file(&[line(LAW), line(""), line("Signed")], &[]);
+    for ours in [&[line(FEES), line(""), line(TERM)][..], &[line(FEES)], &[line("")]] {
+        assert_eq!(checked(&file(ours, &[]), &theirs).changes.len(), 1);
+    }
 }

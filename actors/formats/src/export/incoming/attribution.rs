@@ -14,13 +14,16 @@ use crate::export::compare::Credits;
 
 impl Edits {
     /// The revision of each hunk: that of the nearest edit. An untracked edit also claims the hunk that is nearest to it.
-    pub(super) fn revisions_of(&self, hunks: &[Hunk]) -> Vec<usize> {
+    /// One in a header or a footer claims none before `margins_start`: it may be the number of a page, which has no hunk.
+    pub(super) fn revisions_of(&self, hunks: &[Hunk], margins_start: [usize; 2]) -> Vec<usize> {
+        let is_margin = |hunk: &Hunk| hunk.iter().zip(margins_start).all(|(it, at)| it.start >= at);
         let nearest = |hunk| self.all.iter().min_by_key(|edit| edit.rank(hunk));
         let mut revisions: Vec<_> =
             hunks.iter().map(|hunk| nearest(hunk).map_or(UNTRACKED, Edit::revision)).collect();
         for edit in self.all.iter().filter(|edit| edit.cause == Cause::Untracked) {
-            if let Some(index) = (0..hunks.len()).min_by_key(|index| edit.distance(&hunks[*index]))
-            {
+            let near =
+                (0..hunks.len()).filter(|at| !is_margin(&edit.hunk) || is_margin(&hunks[*at]));
+            if let Some(index) = near.min_by_key(|index| edit.distance(&hunks[*index])) {
                 revisions[index] = UNTRACKED;
             }
         }
@@ -29,7 +32,7 @@ impl Edits {
 
     pub(super) fn credits(&self, texts: [&str; 2]) -> Credits {
         let hunks = clauses::changes(texts[0], texts[1], deadline());
-        let revisions = self.revisions_of(&hunks);
+        let revisions = self.revisions_of(&hunks, texts.map(str::len));
         let [deleted, inserted] = [0, 1].map(|side| {
             let mut bytes = self.surroundings(texts[side], side);
             for (hunk, revision) in hunks.iter().zip(&revisions) {

@@ -45,7 +45,7 @@ pub(super) fn lines_around(text: &str, range: &Range<usize>) -> Range<usize> {
 }
 
 /// Whether a replacement only changes white space that separates no words, cells or lines.
-pub(super) fn is_spacing(text: &str, range: &Range<usize>, replacement: &str) -> bool {
+pub(in crate::export) fn is_spacing(text: &str, range: &Range<usize>, replacement: &str) -> bool {
     if !text[range.clone()].split_whitespace().eq(replacement.split_whitespace()) {
         return false;
     }

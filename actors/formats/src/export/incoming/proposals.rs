@@ -17,6 +17,7 @@ use crate::export::{Part, Proposal, Thread};
 pub(super) struct Differences<'a> {
     old: &'a str,
     new: &'a Reading,
+    margins_start: [usize; 2],
     /// Without parts and authors.
     proposals: Vec<Proposal>,
     /// In the order of the text.
@@ -37,7 +38,8 @@ struct Applied {
 
 impl<'a> Differences<'a> {
     pub(super) fn of_texts(old: &'a str, new: &'a Reading) -> Self {
-        let mut all = Self { old, new, proposals: Vec::new(), pieces: Vec::new() };
+        let margins_start = [old.len(), new.text.len()];
+        let mut all = Self { old, new, margins_start, proposals: Vec::new(), pieces: Vec::new() };
         changed(old, new).into_iter().for_each(|hunk| all.push(Proposal::default(), vec![hunk]));
         all
     }
@@ -49,7 +51,7 @@ impl<'a> Differences<'a> {
         changes: Vec<Change>,
         margins_start: [usize; 2],
     ) -> Option<Self> {
-        let mut all = Self { old, new, proposals: Vec::new(), pieces: Vec::new() };
+        let mut all = Self { old, new, margins_start, proposals: Vec::new(), pieces: Vec::new() };
         for Change { id, is_move, mut parts, .. } in changes {
             parts.retain(|[from, to]| old.get(from.clone()) != new.text.get(to.clone()));
             all.push(Proposal { ids: vec![id], is_move, ..Proposal::default() }, parts);
@@ -117,7 +119,9 @@ impl<'a> Differences<'a> {
 
     fn attribute(&mut self, edits: &Edits) {
         let hunks: Vec<_> = self.pieces.iter().map(|piece| piece.hunk.clone()).collect();
-        for (piece, revision) in self.pieces.iter().zip(edits.revisions_of(&hunks)) {
+        for (piece, revision) in
+            self.pieces.iter().zip(edits.revisions_of(&hunks, self.margins_start))
+        {
             let proposal = &mut self.proposals[piece.proposal];
             if revision == UNTRACKED {
                 disown(proposal);
@@ -150,18 +154,32 @@ impl<'a> Differences<'a> {
         places
     }
 
-    /// Whether a piece and the one before it replace one phrase, and only a part of that was tracked. Accepting the
-    /// tracked `10` without the untracked removal of `300` would give `30010`.
+    /// Whether a piece and the one before it replace one phrase, whoever made them. Accepting `10` without the
+    /// removal of `300` would give `30010`.
     fn continues_phrase(&self, index: usize) -> bool {
         let [.., last, next] = &self.pieces[..=index] else { return false };
         let is_inline = |Piece { hunk: [old, new], .. }: &Piece| {
             !self.old[old.clone()].contains('\n') && !self.new.text[new.clone()].contains('\n')
         };
         let is_untracked = |piece: &Piece| self.proposals[piece.proposal].is_untracked;
+        let is_number = |piece: &Piece| self.new.is_counted(&piece.hunk[1]);
+        let are_apart =
+            is_number(last) || is_number(next) || self.adds_words(last) && self.adds_words(next);
         last.hunk[0].end == next.hunk[0].start
             && is_inline(last)
             && is_inline(next)
-            && (last.proposal == next.proposal || is_untracked(last) != is_untracked(next))
+            && (last.proposal == next.proposal
+                || is_untracked(last) != is_untracked(next)
+                || !are_apart)
+    }
+
+    /// Whether a piece only inserts whole words, with the space that they need.
+    fn adds_words(&self, Piece { hunk: [old, new], .. }: &Piece) -> bool {
+        let words = &self.new.text[new.clone()];
+        let (before, after) = self.old.split_at(old.start);
+        old.is_empty()
+            && (words.starts_with(' ') && !after.starts_with(char::is_alphanumeric)
+                || words.ends_with(' ') && !before.ends_with(char::is_alphanumeric))
     }
 
     fn merge(&mut self, from: usize, into: usize) {
@@ -174,6 +192,9 @@ impl<'a> Differences<'a> {
         proposal.is_move &= merged.is_move;
         if merged.is_untracked {
             disown(proposal);
+        } else if !proposal.is_untracked && merged.date >= proposal.date {
+            proposal.author = merged.author;
+            proposal.date = merged.date;
         }
         self.pieces.iter_mut().filter(|it| it.proposal == from).for_each(|it| it.proposal = into);
     }

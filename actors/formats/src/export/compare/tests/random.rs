@@ -4,7 +4,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::checked;
-use super::files::{cited, clause, file, line, note, numbering, section, table};
+use super::files::{cited, clause, file, line, note, numbering, section, styled, table};
+use super::rounds::check_halves;
 
 const WORDS: [&str; 12] = [
     "buyer", "seller", "pays", "goods", "not", "within", "days", "café", "law", "fee", "term", "of",
@@ -18,6 +19,9 @@ enum Kind {
     Note,
     Footer,
     Empty,
+    Section,
+    /// Clauses in a cell.
+    Cell,
 }
 
 #[derive(Clone, Debug)]
@@ -34,6 +38,25 @@ fn any_choice_of_random_changes_gives_the_text_of_their_parts() {
         let mut theirs = ours.clone();
         (0..3).for_each(|_| edit(&mut theirs, &mut random));
         checked(&written(&ours), &written(&theirs));
+    }
+}
+
+#[test]
+fn half_of_a_random_round_is_exported_with_its_formatting() {
+    for seed in 0..30 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut ours: Vec<_> = (0..6).map(|_| block(&mut random)).collect();
+        let mut theirs = ours.clone();
+        for kind in [Kind::Section, Kind::Section, Kind::Cell] {
+            let at = random.random_range(0..ours.len());
+            ours[at].kind = kind;
+            theirs[at].kind = kind;
+        }
+        (0..5).for_each(|_| edit(&mut theirs, &mut random));
+        if seed % 2 == 1 {
+            std::mem::swap(&mut ours, &mut theirs);
+        }
+        check_halves(&written(&ours), &written(&theirs));
     }
 }
 
@@ -64,6 +87,7 @@ fn written(blocks: &[Block]) -> Vec<u8> {
     let mut body = vec![line("Agreement")];
     let mut notes = String::new();
     let mut footer = line("");
+    let mut parts = vec![numbering("%1.")];
     for (id, Block { kind, words }) in (1..).zip(blocks) {
         match kind {
             Kind::Line => body.push(line(&words.join(" "))),
@@ -77,8 +101,21 @@ fn written(blocks: &[Block]) -> Vec<u8> {
             }
             Kind::Footer => footer += &line(&words.join(" ")),
             Kind::Empty => body.push(line("")),
+            Kind::Section => {
+                let name = ["footer2", "footer3"][parts.len() - 1];
+                body.push(styled(
+                    &section("default", name),
+                    &words[..words[0].len() - 2].join(" "),
+                ));
+                parts.push((name, line(&words[4..].join(" "))));
+            }
+            Kind::Cell => {
+                let clauses: String = words.chunks(2).map(|it| clause(&it.join(" "))).collect();
+                body.extend([table(&["Terms;x"]).replace(&line("x"), &clauses), line("")]);
+            }
         }
     }
     body.push(section("default", "footer1"));
-    file(&body, &[numbering("%1."), ("footnotes", notes), ("footer1", footer)])
+    parts.extend([("footnotes", notes), ("footer1", footer)]);
+    file(&body, &parts)
 }

@@ -177,6 +177,25 @@ fn a_deletion_inside_of_an_insertion_belongs_to_its_own_author() {
 }
 
 #[test]
+fn a_replacement_is_one_proposal_of_its_latest_author() {
+    check(
+        "Audit twice a year",
+        "Audit {-B twice}{+B {-S once}}{+S thrice} a year",
+        &["S twice>thrice"],
+    );
+    check(
+        "Audit twice a year",
+        "Audit {-B twice}{+C at most }{+S once} a year",
+        &["S twice>at most once"],
+    );
+    check(
+        "It ends.",
+        "It ends.{+S  It renews.}{+C  Fees rise.}",
+        &["S >It renews.", "C >Fees rise."],
+    );
+}
+
+#[test]
 fn both_ends_of_a_move_are_tracked() {
     let moved = "#The fees are due on the first day of a month.\n";
     let ours = file(&format!("{moved}#It ends in May.\nSigned"));

@@ -140,6 +140,8 @@ fn a_comment_on_a_header_stands_in_the_body_and_names_its_words_once() {
     let file = docx(&paragraph("Fees"), &[("word/header1.xml", &header)]);
     let marked = crate::office::read(&file, false).concat().replace("draft", "«draft»");
     let returned = check(&file, &marked, "Fees«»¶");
+    let round = export::receive(&returned, &export::Receive::default()).expect("a round");
+    assert_eq!(round.threads[0].messages, [message("Counsel", "Why?")]);
     let bytes = check(&returned, &marked, "Fees«»¶");
     assert_eq!(entry(&bytes, "word/header1.xml"), header);
     assert_eq!(shown(&bytes, COMMENTS), "Why?¶In a note, header or footer: draft¶");
