@@ -1,5 +1,6 @@
-//! Receives the second DOCX of each pair as the answer to the first, and checks the result of deciding all changes.
+//! Receives the second DOCX of each pair as the answer to the first, and checks the result of deciding its changes.
 
+mod half;
 mod long;
 
 use std::collections::BTreeSet;
@@ -23,6 +24,9 @@ pub(crate) struct Plan {
     /// Only the sets whose names contain this
     #[arg(long, default_value = "")]
     set: String,
+    /// Only the pairs whose names contain this
+    #[arg(long, default_value = "")]
+    pair: String,
     /// Write the comparisons into this folder
     #[arg(long)]
     keep: Option<PathBuf>,
@@ -34,7 +38,7 @@ pub(crate) fn run(plan: &Plan) -> Result<()> {
     let mut counts = Counts::default();
     for block in PAIRS.split("\n\n").skip(1) {
         let (set, pairs) = block.split_once('\n').context("a set has a name")?;
-        for pair in pairs.lines().filter(|_| set.contains(&plan.set)) {
+        for pair in pairs.lines().filter(|it| set.contains(&plan.set) && it.contains(&plan.pair)) {
             let copy = format!("saved/{pair}");
             let (ours, theirs) = pair.split_once('\t').unwrap_or((pair, &copy));
             let files = [ours, theirs].map(|name| folder.join(format!("{name}.docx")));
@@ -67,22 +71,32 @@ fn outcomes(
         std::fs::write(folder.join(name), &received.comparison)?;
     }
     if files[0].file_name() == files[1].file_name() {
-        for part in received.changes.iter().flat_map(|it| &it.parts).take(SHOWN_MAX) {
-            println!("  CHANGE: {:?} to {:?}", &old[part.range.clone()], part.replacement);
+        for change in &received.changes {
+            for part in change.parts.iter().take(SHOWN_MAX) {
+                println!(
+                    "  CHANGE by {:?}: {:?} to {:?}",
+                    change.author,
+                    &old[part.range.clone()],
+                    part.replacement
+                );
+            }
         }
         return Ok(Vec::from_iter(received.changes.is_empty().then_some("no change")));
     }
-    let mut settle = |ids| -> Result<String> {
-        let source = Source::Bytes(&received.comparison);
-        Ok(parser.call(Request::Settle(ids), source, &mut |_| ControlFlow::Continue(()))?)
-    };
-    let accepted = settle(received.changes.iter().flat_map(|it| it.ids.clone()).collect())?;
-    let rejected = settle(BTreeSet::new())?;
+    let accepted =
+        settle(parser, &received, received.changes.iter().flat_map(|it| it.ids.clone()).collect())?;
+    let rejected = settle(parser, &received, BTreeSet::new())?;
     let outcomes = [
         agree("ACCEPTED", &accepted, &new).then_some("accepted is theirs"),
         agree("REJECTED", &rejected, &old).then_some("rejected is ours"),
     ];
-    Ok(outcomes.into_iter().flatten().collect())
+    let half = half::outcomes(parser, &std::fs::read(&files[0])?, &old, &received)?;
+    Ok(outcomes.into_iter().flatten().chain(half).collect())
+}
+
+fn settle(parser: &mut Parser, round: &Received, ids: BTreeSet<u32>) -> Result<String> {
+    let source = Source::Bytes(&round.comparison);
+    Ok(parser.call(Request::Settle(ids), source, &mut |_| ControlFlow::Continue(()))?)
 }
 
 fn receive(parser: &mut Parser, files: &[PathBuf; 2], text: &str) -> Result<Received> {
