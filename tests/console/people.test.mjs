@@ -212,6 +212,7 @@ test('parallel calls that get 401 share one refresh, and a download has the new 
   await tab.goto(`${home}#/usage`);
   await tab.getByRole('button', { name: 'By kind' }).waitFor();
   await tab.goto(`${home}#/documents/${id}`);
+  await press(tab, 'Download');
   await Promise.all([tab.waitForEvent('download'), press(tab, 'HTML')]);
   assert.ok(refused > 1, `${refused} calls were refused`);
   assert.equal(sent.length, 1);
