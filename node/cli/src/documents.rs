@@ -71,7 +71,7 @@ pub enum Command {
         /// The new version
         to: Option<u64>,
         /// Leave out the clauses and notes that only get another number
-        #[arg(long)]
+        #[arg(long, env = "SKEP_IGNORE_RENUMBERING")]
         ignore_renumbering: bool,
     },
     /// Make the text of an earlier version the next version

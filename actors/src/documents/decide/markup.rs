@@ -185,7 +185,8 @@ impl Draft {
         markup::fit(markup, text);
         match marking {
             Marking::Add { marks, unit, author } => {
-                caller.by.name = author;
+                // A commenter may belong to the other side, and must not sign for us.
+                caller.by.name = author.filter(|_| caller.may_edit);
                 self.ids = markup::add(markup, text, marks, unit, &caller)?;
             }
             Marking::Decide(Decisions { verdicts, count }) => {

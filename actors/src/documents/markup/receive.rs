@@ -11,6 +11,8 @@ use super::{fit, follow};
 
 /// Word keeps a date only to the minute.
 const MINUTE_BYTES: usize = "2026-01-31T12:00".len();
+const MISSING: &str = "their file lacks these open suggestions, so they have declined or changed them, or never got them";
+const AGREED: &str = "they have accepted these suggestions";
 
 /// `theirs` refers to `base`. Returns the ids of what is new.
 pub(in crate::documents) fn receive(
@@ -35,20 +37,36 @@ pub(in crate::documents) fn receive(
         let date = if stated.date.is_empty() { &by.date } else { &stated.date }.clone();
         *stated = Signature { name: stated.name.take(), date, is_from_file: true, ..by.clone() };
     };
+    let mut agreed = Vec::new();
     for mut new in theirs.suggestions {
         sign(&mut new.by);
         new.source.iter_mut().for_each(|source| source.round = number);
-        add_suggestion(markup, text, new);
+        agreed.extend(add_suggestion(markup, text, new));
     }
+    note_answers(markup, &agreed);
     let mut met = BTreeSet::new();
     for mut new in theirs.comments {
         new.messages.iter_mut().for_each(|message| sign(&mut message.by));
-        met.insert(add_comment(markup, Comment { round: Some(number), ..new }, &met));
+        add_comment(markup, Comment { round: Some(number), ..new }, &mut met);
     }
     (first..=markup.last_id).collect()
 }
 
-fn add_suggestion(markup: &mut Markup, text: &str, new: Suggestion) {
+/// Tells what their file has done with the suggestions that were open before it. A refusal leaves no mark in a file.
+fn note_answers(markup: &mut Markup, agreed: &[u32]) {
+    let Some(round) = markup.rounds.last_mut() else { return };
+    let is_missing = |it: &&Suggestion| it.is_open() && it.round() != Some(round.number);
+    let missing: Vec<u32> = markup.suggestions.iter().filter(is_missing).map(|it| it.id).collect();
+    for (answer, ids) in [(MISSING, &missing[..]), (AGREED, agreed)] {
+        if !ids.is_empty() {
+            let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
+            round.notes.push(format!("{answer}: {}", ids.join(", ")));
+        }
+    }
+}
+
+/// Returns the id of a known suggestion that they have accepted in Word.
+fn add_suggestion(markup: &mut Markup, text: &str, new: Suggestion) -> Option<u32> {
     let is_same = |known: &&mut Suggestion| {
         known.round() != new.round()
             && known.is_open()
@@ -61,13 +79,16 @@ fn add_suggestion(markup: &mut Markup, text: &str, new: Suggestion) {
     };
     let Some(known) = markup.suggestions.iter_mut().find(is_same).filter(|_| new.is_open()) else {
         let id = markup.next_id();
-        return markup.suggestions.push(Suggestion { id, ..new });
+        markup.suggestions.push(Suggestion { id, ..new });
+        return None;
     };
     // A suggestion that they have accepted in Word is no secret edit.
-    let is_untracked = known.source.as_ref().is_some_and(|it| it.is_untracked);
+    let [was_untracked, is_untracked] =
+        [&known.source, &new.source].map(|it| it.as_ref().is_some_and(|it| it.is_untracked));
     known.parts = new.parts;
     known.source = new.source;
-    known.source.iter_mut().for_each(|source| source.is_untracked = is_untracked);
+    known.source.iter_mut().for_each(|source| source.is_untracked = was_untracked);
+    (is_untracked && !was_untracked).then_some(known.id)
 }
 
 fn have_same_effect(text: &str, parts: [&Part; 2]) -> bool {
@@ -79,47 +100,54 @@ fn have_same_effect(text: &str, parts: [&Part; 2]) -> bool {
     one.into_iter().flat_map(str::bytes).eq(other.into_iter().flat_map(str::bytes))
 }
 
-/// Adds a comment, or its new replies to the thread that it repeats. Returns the id of that thread.
-fn add_comment(markup: &mut Markup, mut new: Comment, met: &BTreeSet<u32>) -> u32 {
+/// Adds a comment, or its new replies to the thread that it repeats. `met` has the messages that the file had so far.
+fn add_comment(markup: &mut Markup, mut new: Comment, met: &mut BTreeSet<u32>) {
     let Markup { last_id, suggestions, comments, .. } = markup;
-    let mut numbered = |message: Message| {
+    let numbered = |message: Message| {
         *last_id += 1;
         Message { id: *last_id, ..message }
     };
     let reasons = suggestions.iter_mut().map(|it| (it.id, it.range(), &mut it.messages));
-    let threads = comments.iter_mut().map(|it| (it.id, it.anchor.range.clone(), &mut it.messages));
-    let same = threads
-        .chain(reasons)
-        .filter(|(id, range, known)| !met.contains(id) && repeats(&new, range, known));
+    let shared =
+        comments.iter_mut().filter(|it| it.messages.first().is_some_and(|it| !it.is_internal));
+    let threads = shared.map(|it| (it.id, it.anchor.range.clone(), &mut it.messages));
+    let same = threads.chain(reasons).filter(|(_, range, known)| {
+        // LibreOffice saves each reply as a comment of its own.
+        known.iter().any(|sent| !met.contains(&sent.id) && repeats(&new, range, sent))
+    });
     let Some((id, _, known)) =
         same.min_by_key(|(_, range, _)| range.start.abs_diff(new.anchor.range.start))
     else {
         new.messages = new.messages.into_iter().map(numbered).collect();
         let id = new.messages.first().map_or(0, |first| first.id);
-        comments.push(Comment { id, ..new });
-        return id;
+        met.extend(new.messages.iter().map(|it| it.id));
+        return comments.push(Comment { id, ..new });
     };
     for sent in known.iter().filter(|it| !it.is_internal) {
-        if let Some(at) = new.messages.iter().position(|it| have_same_words(it, sent)) {
+        if let Some(at) = new.messages.iter().position(|it| have_same_words(it, sent))
+            && met.insert(sent.id)
+        {
             new.messages.remove(at);
         }
     }
     let has_news = !new.messages.is_empty();
-    known.extend(new.messages.into_iter().map(&mut numbered));
+    for message in new.messages.into_iter().map(numbered) {
+        met.insert(message.id);
+        known.push(message);
+    }
     if let Some(comment) = comments.iter_mut().find(|it| it.id == id) {
         // Nobody would see a reply in a resolved comment.
         comment.is_resolved &= !has_news;
     }
-    id
 }
 
 /// Names do not count, because firms remove them from files.
-fn repeats(new: &Comment, range: &Range<usize>, known: &[Message]) -> bool {
-    let firsts = new.messages.first().zip(known.iter().find(|it| !it.is_internal));
+fn repeats(new: &Comment, range: &Range<usize>, sent: &Message) -> bool {
     let touches = range.start <= new.anchor.range.end && new.anchor.range.start <= range.end;
-    firsts.is_some_and(|(one, other)| {
-        (touches || one.by.date.get(..MINUTE_BYTES) == other.by.date.get(..MINUTE_BYTES))
-            && have_same_words(one, other)
+    new.messages.first().is_some_and(|first| {
+        !sent.is_internal
+            && (touches || first.by.date.get(..MINUTE_BYTES) == sent.by.date.get(..MINUTE_BYTES))
+            && have_same_words(first, sent)
     })
 }
 

@@ -25,6 +25,18 @@ fn change(old: &str, next: &str, replacement: &str) -> Suggestion {
     Suggestion { parts: vec![part], source: Some(Source::default()), ..Suggestion::default() }
 }
 
+fn comment(texts: &[&str]) -> Comment {
+    Comment {
+        anchor: change("30 days", "", "").parts.remove(0).anchor,
+        awaited: Some("10 days".into()),
+        messages: texts
+            .iter()
+            .map(|&text| Message { text: text.into(), ..Message::default() })
+            .collect(),
+        ..Comment::default()
+    }
+}
+
 fn round(markup: &mut Markup, suggestions: Vec<Suggestion>, comments: Vec<Comment>) -> Vec<u32> {
     let theirs = Markup { suggestions, comments, rounds: vec![Round::default()], last_id: 0 };
     receive(markup, TEXT, theirs, TEXT, &Signature::default())
@@ -103,15 +115,6 @@ fn of_two_suggestions_for_the_same_words_only_one_applies() {
 
 #[test]
 fn a_file_that_comes_back_adds_only_its_news_and_a_comment_finds_its_words() {
-    let comment = |texts: &[&str]| Comment {
-        anchor: change("30 days", "", "").parts.remove(0).anchor,
-        awaited: Some("10 days".into()),
-        messages: texts
-            .iter()
-            .map(|&text| Message { text: text.into(), ..Message::default() })
-            .collect(),
-        ..Comment::default()
-    };
     let mut markup = Markup::default();
     assert_eq!(
         round(&mut markup, vec![change("30 days", "", "10 days")], vec![comment(&["Why?"])]),
@@ -123,4 +126,27 @@ fn a_file_that_comes_back_adds_only_its_news_and_a_comment_finds_its_words() {
     );
     let text = accepted(&mut markup, TEXT, &[1], None).unwrap();
     assert_eq!(markup.comments[0].anchor, Anchor::at(&text, 21..28));
+}
+
+#[test]
+fn replies_that_come_back_as_comments_are_not_added_again() {
+    let mut markup = Markup::default();
+    round(&mut markup, Vec::new(), vec![comment(&["Why?", "Agreed"])]);
+    let flat = || ["Agreed", "Why?", "Agreed"].map(|text| comment(&[text])).into();
+    assert_eq!(round(&mut markup, Vec::new(), flat()), [3]);
+    assert!(round(&mut markup, Vec::new(), flat()).is_empty());
+}
+
+#[test]
+fn a_round_names_the_suggestions_that_they_have_declined_and_accepted() {
+    let mut markup = Markup::default();
+    let mut sent =
+        vec![change("30", "", "10"), change("seller", "", "maker"), change("Irish", "", "Maltese")];
+    round(&mut markup, sent.clone(), Vec::new());
+    sent.pop();
+    sent[0].source = Some(Source { is_untracked: true, ..Source::default() });
+    assert!(round(&mut markup, sent, Vec::new()).is_empty());
+    let [missing, agreed] = &markup.rounds[1].notes[..] else { panic!("{markup:?}") };
+    assert!(missing.starts_with("their file lacks") && missing.ends_with(": 3"), "{missing}");
+    assert_eq!(agreed, "they have accepted these suggestions: 1");
 }

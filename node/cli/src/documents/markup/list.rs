@@ -13,7 +13,7 @@ use crate::output::Output;
 pub struct Arguments {
     /// The document
     id: String,
-    /// Also the decided suggestions and the resolved comments
+    /// Also the decided suggestions, the resolved comments and the notes of earlier rounds
     #[arg(long, env = "SKEP_ALL")]
     all: bool,
 }
@@ -35,7 +35,8 @@ pub(super) async fn run(
     if markup.suggestions.is_empty() && markup.comments.is_empty() {
         output.note("nothing is open");
     }
-    markup.rounds.iter().for_each(|round| print_notes(round, output));
+    let earlier = if all { 0 } else { markup.rounds.len().saturating_sub(1) };
+    markup.rounds[earlier..].iter().for_each(|round| print_notes(round, output));
     Ok(())
 }
 
