@@ -124,7 +124,10 @@ async fn a_commenter_proposes_and_withdraws_and_only_an_editor_decides() {
         let [editor, commenter, viewer] = draft.share(["editor", "commenter", "viewer"]).await?;
         same("a viewer", viewer.post("suggestions", suggestion("rent", "fee")).await?.status, 403)?;
         same("a viewer", viewer.post("comments", comment_at_start("No")).await?.status, 403)?;
-        let own = commenter.write("suggestions", suggestion("monthly", "weekly")).await?;
+        let mut signed = suggestion("monthly", "weekly");
+        signed["author"] = "Our counsel".into();
+        let own = commenter.write("suggestions", signed).await?;
+        same("a stated name", viewer.get("markup").await?.text().contains("Our counsel"), false)?;
         let other = editor.write("suggestions", suggestion("rent", "fee")).await?;
         for refused in [json!({"accept": [own]}), json!({"reject": [own, other]})] {
             same("a commenter", commenter.post("decisions", refused).await?.status, 403)?;

@@ -12,10 +12,10 @@ import { useState } from '../vendor.js';
 export const openDownloads = (props) => ask(`Download version ${props.view.to}`, html`<${Downloads} ...${props} />`);
 
 /** The other side must see each edit since the version that they got as a tracked change. @param {Props} props */
-function baseOf({ review, versions, view: { from, to } }) {
+function baseOf({ review, view: { from, to } }) {
   const round = review.rounds.at(-1);
   if (from < to || !round) return from;
-  return Math.min(to, round.base_version ?? versions.find(({ created_at: time }) => Date.parse(time) <= Date.parse(round.received_at))?.version ?? to);
+  return Math.min(to, round.base_version);
 }
 
 /** What the other side will not see as a tracked change. @param {Props & { from: number }} props */

@@ -4,7 +4,7 @@ import { overlaps } from './ranges.js';
 /** @import { Change, Span } from '../documents/blocks.js' */
 /** @typedef {{ author: string, entered_by?: string, created_at: string, mine: boolean }} Authored */
 /** @typedef {Authored & { id: number, text: string, internal: boolean }} Message */
-/** @typedef {{ number: number, base_version?: number, file_name?: string, received_at: string, notes: string[] }} Round */
+/** @typedef {{ number: number, base_version: number, file_name?: string, received_at: string, notes: string[] }} Round */
 /**
  * A suggestion, which has `changes`, or a comment.
  * @typedef {Authored & { id: number, state: string, range: Span, messages: Message[], round?: number, changes?: (Change & { old: string })[],

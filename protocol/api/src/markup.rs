@@ -88,6 +88,8 @@ pub struct CommentMessage {
 pub struct Round {
     /// Counts from 1.
     pub number: u32,
+    /// The version with which it was compared.
+    pub base_version: u64,
     pub file_name: Option<String>,
     pub received_at: String,
     /// Differences that no suggestion shows, such as changed links and hidden text.

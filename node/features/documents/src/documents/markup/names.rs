@@ -9,6 +9,8 @@ use web::error::Problem;
 use web::users::{self, Account};
 
 const FORMER_USER: &str = "A former user";
+/// The other side has no use for a part of an API key.
+const PROGRAM: &str = "A program";
 
 /// The users of some signatures that still exist.
 #[derive(Default)]
@@ -26,12 +28,13 @@ impl Names {
     }
 
     pub(in crate::documents) fn author(&self, by: &Signature) -> String {
-        by.name.clone().unwrap_or_else(|| self.actor(by))
+        let unstated = || if by.user.is_some() { self.actor(by) } else { PROGRAM.to_owned() };
+        by.name.clone().unwrap_or_else(unstated)
     }
 
-    /// The caller behind a stated name.
+    /// The caller behind a name that is not its own.
     pub(super) fn entered_by(&self, by: &Signature) -> Option<String> {
-        by.name.is_some().then(|| self.actor(by))
+        (by.name.is_some() || by.user.is_none()).then(|| self.actor(by))
     }
 
     fn actor(&self, by: &Signature) -> String {

@@ -37,6 +37,7 @@ impl View {
         let files = document.markup.iter().flat_map(|stored| &stored.files);
         let rounds = rounds.into_iter().zip(files).map(|(round, files)| shown::Round {
             number: round.number,
+            base_version: round.base_version,
             file_name: files.theirs.name.clone(),
             received_at: round.date,
             notes: round.notes,
