@@ -23,7 +23,7 @@ export function shortened(text) {
   return characters.slice(0, QUOTE_CHARACTERS_MAX).join('') + (characters.length > QUOTE_CHARACTERS_MAX ? '…' : '');
 }
 
-/** A key that states no author is named by its first and last characters. @param {string} name */
+/** A key is named by its first and last characters. @param {string} name */
 const nameOf = (name) => (isPlain() && name.startsWith('sk_') ? 'a program' : name);
 
 /** `text` is the current text, once it is loaded. @param {Props & { text?: string }} props */
@@ -52,7 +52,7 @@ export function ThreadItem({ thread, review, text }) {
 /** @param {Authored} props */
 function Byline({ author, created_at: time }) {
   const date = useMemo(() => (day(time) === day(Date.now()) ? clock(time).slice(0, 5) : day(time)), [time]);
-  return html`<span class="byline"><b><bdi>${nameOf(author)}</bdi></b><span class="small quiet">${date}</span></span>`;
+  return html`<span class="byline"><b><bdi>${author}</bdi></b><span class="small quiet">${date}</span></span>`;
 }
 
 /** @param {Change & { old: string, text?: string }} props */
@@ -70,7 +70,7 @@ const Status = ({ state, untracked, moved, gone, decided_by: decider }) => html`
   ${state === 'outdated' && html`<span class="small warm"><b>Outdated.</b> Its words have changed since.</span>`}
   ${gone && html`<span class="small warm">These words have changed since.</span>`}
   ${moved && html`<span class="small quiet">Moved to another place</span>`}
-  ${CLOSED[state] && html`<span class="small quiet">${CLOSED[state]}${decider && html` by <bdi>${nameOf(decider)}</bdi>`}</span>`}`;
+  ${CLOSED[state] && html`<span class="small quiet">${CLOSED[state]}${decider && html` by <bdi>${decider}</bdi>`}</span>`}`;
 
 /** @param {Props & { message: Message }} props */
 function MessageItem({ message, thread, review }) {

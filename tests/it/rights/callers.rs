@@ -102,7 +102,18 @@ impl<'a> Tenant<'a> {
 
     /// Uploads a file, and returns its id.
     pub(super) async fn upload(&self, file: Vec<u8>) -> Result<String> {
-        let key = client::Credential::key(&self.account.key);
+        self.upload_with(&self.account.key, file).await
+    }
+
+    /// A user sees only its own uploads. One who may not upload gets the id of the tenant's file.
+    pub(super) async fn upload_for(&self, caller: &Caller, file: Vec<u8>) -> Result<String> {
+        let is_own =
+            matches!(caller.holder, Holder::User(_)) && caller.scopes.has(Scope::DocumentsWrite);
+        self.upload_with(if is_own { &caller.credential } else { &self.account.key }, file).await
+    }
+
+    async fn upload_with(&self, credential: &str, file: Vec<u8>) -> Result<String> {
+        let key = client::Credential::key(credential);
         let client = client::Client::new(vec![self.cluster.url(0)], key)?;
         let mut upload = crate::uploads::upload(&client, &[("file", file)]).await?;
         Ok(upload.upload_urls.remove(0).file_id)
@@ -112,7 +123,7 @@ impl<'a> Tenant<'a> {
     pub(super) async fn ask(&self, method: &str, target: &str, body: Value) -> Result<Value> {
         let body = Some(&body).filter(|body| !body.is_null());
         let response = call(self.cluster, 0, &self.account.key, method, target, body).await?;
-        response.ok(if method == "POST" { 201 } else { 200 })
+        response.ok(if method == "POST" && !target.ends_with("/comments") { 201 } else { 200 })
     }
 
     fn add(&mut self, name: &str, holder: Holder, scopes: &[Scope], credential: String) {

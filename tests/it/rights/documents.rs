@@ -50,8 +50,11 @@ impl DocumentRight {
     pub(super) async fn check(self, tenant: &Tenant<'_>, operation: &Operation) -> Result<()> {
         let mut id = restricted(tenant, operation).await?;
         for caller in &tenant.callers {
-            let status = tenant.send(caller, request(tenant, operation, &id).await?).await?.status;
-            let wanted = self.refusal(caller);
+            let status =
+                tenant.send(caller, request(tenant, caller, operation, &id).await?).await?.status;
+            let lacks_file =
+                operation.path.ends_with("/rounds") && !caller.scopes.has(Scope::DocumentsWrite);
+            let wanted = self.refusal(caller).or(lacks_file.then_some(404));
             if self == Self::Redline {
                 let stored = tenant.ask("GET", &format!("/v1/documents/{id}"), Value::Null).await?;
                 ensure!(status < 500, "{}: {status}", caller.name);
@@ -91,7 +94,12 @@ async fn restricted(tenant: &Tenant<'_>, operation: &Operation) -> Result<String
     Ok(id)
 }
 
-async fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result<Request> {
+async fn request(
+    tenant: &Tenant<'_>,
+    caller: &Caller,
+    operation: &Operation,
+    id: &str,
+) -> Result<Request> {
     let query = match operation.path.rsplit('/').next() {
         Some("search") => "?q=old",
         Some("export") => "?format=html",
@@ -109,7 +117,7 @@ async fn request(tenant: &Tenant<'_>, operation: &Operation, id: &str) -> Result
         "documents_decide" => json!({"resolve": [1]}),
         "documents_receive" => {
             let file = crate::uploads::samples::docx("<w:r><w:t>new</w:t></w:r>");
-            json!({"file_id": tenant.upload(file).await?})
+            json!({"file_id": tenant.upload_for(caller, file).await?})
         }
         "documents_put_access" => access(tenant),
         "documents_redline" => {
