@@ -318,7 +318,11 @@ async fn refused_requests_score_nothing() {
         let request = Request::post("/v1/analyze").bearer(&home.key).json(&body);
         let refused = request.header("Idempotency-Key", "refused").send(&cluster.url(0)).await?;
         refused.problem(402, "plan_limit")?;
-        same("hits after the refusal", hits(&scan(cluster, 0, &home, &texts[..1]).await?), 0)
+        // `cached` would also be true after a wait for the refused request, which gives its texts up only later.
+        let body = json!({"texts": texts[..1]});
+        let next = call(cluster, 0, &home.key, "POST", "/v1/analyze", Some(&body)).await?;
+        next.ok(200)?;
+        same("scored after the refusal", next.header("skep-scored-by").is_some(), true)
     })
     .await;
 }
