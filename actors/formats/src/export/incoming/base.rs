@@ -10,7 +10,7 @@ use structure::clauses;
 use structure::diff::{self, Hunk};
 
 use super::places::{lines_around, mapped, reversed, widened};
-use super::reading::{Action, Mark, Marked, Node, Reading};
+use super::reading::{Action, Mark, Marked, Node, Reading, Stretch};
 use crate::export::{Revision, Unfit};
 
 const ROUNDS_MAX: usize = 4;
@@ -37,6 +37,8 @@ struct Unit {
 struct Search<'a> {
     /// Their text with all insertions and all deletions.
     all: &'a str,
+    /// The same with spaces for the numbers of clauses, which Word counts anew for each choice.
+    words: String,
     revisions: &'a [Revision],
     units: Vec<Unit>,
     deadline: Instant,
@@ -57,8 +59,13 @@ impl Base {
             return Ok(rejected);
         }
         let all = marked.showing(&|_| true)?;
-        let mut search =
-            Search { all: &all.text, revisions: &marked.revisions, units: units(&all), deadline };
+        let mut search = Search {
+            all: &all.text,
+            words: unnumbered(&all),
+            revisions: &marked.revisions,
+            units: units(&all),
+            deadline,
+        };
         search.approach(ours);
         let mut shown = HashMap::new();
         for unit in &search.units {
@@ -96,7 +103,8 @@ impl Search<'_> {
         if groups.is_empty() {
             return false;
         }
-        let cost = |search: &Self| difference(ours, &search.text(window), search.deadline);
+        let cost =
+            |search: &Self| difference(ours, &search.text(&search.words, window), search.deadline);
         let first = cost(self);
         let mut best = first;
         for group in groups {
@@ -135,7 +143,7 @@ impl Search<'_> {
 
     /// The lines that differ, in our text and in [`Self::all`].
     fn windows(&self, ours: &str) -> Vec<Hunk> {
-        let text = self.text(&(0..self.all.len()));
+        let text = self.text(self.all, &(0..self.all.len()));
         let to_ours = reversed(&clauses::hunks(ours, &text, self.deadline));
         let mut to_all = Vec::new();
         let mut omitted = 0;
@@ -164,15 +172,29 @@ impl Search<'_> {
         first..self.units.partition_point(|unit| unit.bytes.end <= window.end).max(first)
     }
 
-    fn text(&self, window: &Range<usize>) -> String {
+    fn text(&self, all: &str, window: &Range<usize>) -> String {
         let mut text = String::new();
         let mut done = window.start;
         for unit in self.units[self.within(window)].iter().filter(|unit| !unit.is_shown) {
-            text += &self.all[done..unit.bytes.start];
+            text += &all[done..unit.bytes.start];
             done = unit.bytes.end;
         }
-        text + &self.all[done..window.end]
+        text + &all[done..window.end]
     }
+}
+
+fn is_number(all: &Reading, stretch: &Stretch) -> bool {
+    let before = all.text[..stretch.bytes.start].trim_end_matches(' ');
+    stretch.source.is_some_and(|it| it.is_counted)
+        && (before.is_empty() || before.ends_with(['\n', '\t']))
+}
+
+fn unnumbered(all: &Reading) -> String {
+    let mut text = all.text.clone();
+    for Stretch { bytes, .. } in all.stretches.iter().filter(|it| is_number(all, it)) {
+        text.replace_range(bytes.clone(), &" ".repeat(bytes.len()));
+    }
+    text
 }
 
 fn units(all: &Reading) -> Vec<Unit> {
@@ -181,14 +203,16 @@ fn units(all: &Reading) -> Vec<Unit> {
         let inserted = stretch.revision(Action::Insert);
         let deleted = stretch.revision(Action::Delete);
         let bytes = stretch.bytes.clone();
+        // A number has the mark of its paragraph's end, and only that end decides whether the mark is shown.
+        let decides = stretch.source.is_some() && !is_number(all, stretch);
+        let marks = if decides { stretch.marks.clone() } else { Vec::new() };
         let continues = |last: &&mut Unit| {
             last.bytes.end == bytes.start && last.inserted == inserted && last.deleted == deleted
         };
         if let Some(last) = units.last_mut().filter(continues) {
             last.bytes.end = bytes.end;
-            last.marks.extend(&stretch.marks);
+            last.marks.extend(marks);
         } else if inserted.or(deleted).is_some() {
-            let marks = stretch.marks.clone();
             units.push(Unit { bytes, inserted, deleted, marks, is_shown: inserted.is_none() });
         }
     }

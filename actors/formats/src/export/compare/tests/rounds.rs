@@ -56,7 +56,7 @@ fn paged(last: &str, footer: &str, pages: [&str; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn what_saving_does_to_footers_leaves_a_change_of_the_body_tracked() {
+fn footers_that_were_saved_again_leave_a_change_of_the_body_tracked() {
     let unshown = file(&[line(TERM), section("first", "footer1")], &[("footer1", line("Draft"))]);
     for [ours, theirs] in [
         [paged(TERM, "Draft", ["1", "1"]), paged(TRACKED, "Draft", ["2", "5"])],

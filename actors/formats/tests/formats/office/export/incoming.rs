@@ -262,3 +262,21 @@ fn texts_are_compared_if_our_file_is_damaged_and_their_damaged_file_is_refused()
     assert!(received.comparison.is_empty() && received.notes[0].starts_with("only the texts"));
     assert!(export::receive(b"no archive", &Receive::default()).is_err());
 }
+
+#[test]
+fn a_new_clause_beside_an_open_change_of_ours_is_tracked() {
+    let ours = "#Fees are due.\n#We audit once a year.\n#It ends in May.";
+    let audit = "#We audit {-U twice}{+U once} a year.";
+    let rest = "{-T #Other remedies stay.\n}#It ends in May.";
+    let costs = "{+S \n#Each bears its costs.}";
+    check(
+        ours,
+        &format!("#Fees are due.\n{audit}{costs}\n{rest}"),
+        &["S >3. Each bears its costs."],
+    );
+    check(
+        ours,
+        &format!("#Fees are due.{costs}\n{audit}\n{rest}"),
+        &["S >2. Each bears its costs."],
+    );
+}
