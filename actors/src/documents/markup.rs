@@ -76,7 +76,13 @@ pub(super) fn add(
                 }
                 NewMark::Reply(to, message) => {
                     let missing = Misfit::Missing(*to, "comment or suggestion");
-                    thread(markup, *to, caller).ok_or(missing)?.push(signed(message, id));
+                    // The replies to an internal comment are hidden with it.
+                    let is_comment = markup.comments.iter().any(|it| it.id == *to);
+                    let messages = thread(markup, *to, caller).ok_or(missing)?;
+                    let mut reply = signed(message, id);
+                    reply.is_internal |=
+                        !is_comment && messages.iter().any(|it| it.id == *to && it.is_internal);
+                    messages.push(reply);
                 }
             }
         }
@@ -115,7 +121,7 @@ fn locate(text: &str, marks: &[NewMark], unit: Unit) -> Result<Vec<Vec<Range<usi
 fn in_words(reason: &str) -> &'static str {
     match reason {
         "target_missing" => "names words that the text does not have, or not so often",
-        "target_ambiguous" => "names words that the text has more than once",
+        "target_ambiguous" => "names words that the text has more than once: give an occurrence",
         "old_differs" => "names words that are no longer at this place",
         "out_of_range" => "has a range that does not fit the text",
         _ => "names too many places",

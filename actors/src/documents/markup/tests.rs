@@ -150,3 +150,16 @@ fn a_round_names_the_suggestions_that_they_have_declined_and_accepted() {
     assert!(missing.starts_with("their file lacks") && missing.ends_with(": 3"), "{missing}");
     assert_eq!(agreed, "they have accepted these suggestions: 1");
 }
+
+#[test]
+fn a_reply_to_an_internal_reply_is_internal() {
+    let mut markup = Markup::default();
+    round(&mut markup, Vec::new(), vec![comment(&["Why?"])]);
+    let replies = [(1, true), (2, false), (1, false)]
+        .map(|(to, is_internal)| NewMark::Reply(to, Message { is_internal, ..Message::default() }));
+    add(&mut markup, TEXT, replies.into(), Unit::Char, &editor()).unwrap();
+    assert_eq!(
+        Vec::from_iter(markup.messages().map(|it| it.is_internal)),
+        [false, true, true, false]
+    );
+}

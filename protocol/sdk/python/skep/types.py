@@ -4339,6 +4339,8 @@ class RotateWebhook(TypedDict, total=False):
 class Round:
     """A file of the other side."""
 
+    base_version: int
+    """The version with which it was compared."""
     file_name: str | None = None
     notes: list[str]
     """Differences that no suggestion shows, such as changed links and hidden text."""

@@ -4118,6 +4118,8 @@ export interface RotateWebhook {
 
 /** A file of the other side. */
 export interface Round {
+  /** The version with which it was compared. */
+  base_version: number;
   file_name?: string | null;
   /** Differences that no suggestion shows, such as changed links and hidden text. */
   notes: string[];
