@@ -42,7 +42,7 @@ impl<'a> Anchors<'a> {
     }
 
     /// `None` outside of the body: Word allows no comment in a header or a footer, and one in a note can crash
-    /// LibreOffice 7.4.
+    /// `LibreOffice` 7.4.
     pub(super) fn of(&self, range: &Range<usize>) -> Option<Anchor> {
         let Anchor { part, start, end } = self.find(range).filter(|it| it.part == 0)?;
         let is_point = start == end;

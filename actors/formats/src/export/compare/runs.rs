@@ -180,7 +180,7 @@ impl<'w, 'a> Writer<'w, 'a> {
             if let Content::Text(words) = item.atom.content { Some(words) } else { None }
         };
         let mut xml = self.some_children(side, atom.run, |name| name == "rPr");
-        for group in items.chunk_by(|one, other| words(one).and(words(other)).is_some()) {
+        for group in items.chunk_by(|one, other| words(one).is_some() && words(other).is_some()) {
             xml += &match &group[0].atom.content {
                 Content::Text(_) => {
                     literal(text, &group.iter().filter_map(words).collect::<String>())

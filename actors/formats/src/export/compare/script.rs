@@ -152,6 +152,13 @@ impl<'a> Script<'a> {
         if old.is_paragraph() {
             return self.paragraphs(lists, ledger);
         }
+        if has_other_columns(old, new) {
+            let outer = self.joint;
+            self.joint = Some(self.change(ledger));
+            self.gap(lists, [0..1, 0..1], old.parent, ledger);
+            self.joint = outer;
+            return;
+        }
         if old.shape == "tbl" {
             self.note_table([old, new], ledger);
         }
@@ -279,4 +286,10 @@ impl<'a> Script<'a> {
 fn can_replace(old: &Block<'_>, new: &Block<'_>) -> bool {
     old.shape == new.shape
         && old.children.first().map(|it| &it.shape) == new.children.first().map(|it| &it.shape)
+}
+
+/// Such a table is replaced as a whole, because its new rows do not fit the old grid.
+fn has_other_columns(old: &Block<'_>, new: &Block<'_>) -> bool {
+    let columns = |table: &Block<'_>| table.children.iter().map(|row| row.children.len()).max();
+    old.shape == "tbl" && columns(old) != columns(new) && !can_replace(old, new)
 }

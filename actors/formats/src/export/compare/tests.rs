@@ -134,6 +134,23 @@ fn a_new_clause_is_one_change() {
 }
 
 #[test]
+fn a_table_with_a_new_column_is_one_change_and_brings_its_grid() {
+    let with_grid = |rows: [&str; 2]| {
+        let columns = "<w:gridCol/>".repeat(rows[0].split(';').count());
+        let grid = format!("<w:tbl><w:tblGrid>{columns}</w:tblGrid>");
+        file(&[table(&rows).replace("<w:tbl>", &grid), line(FEES)], &[])
+    };
+    let compared = checked(
+        &with_grid(["Item;Price", "Kettle;40"]),
+        &with_grid(["Item;Price;Tax", "Kettle;40;8"]),
+    );
+    assert_eq!(compared.changes.len(), 1);
+    let columns =
+        |taken: &[Change]| entry(&settled(&compared, taken), BODY).matches("<w:gridCol").count();
+    assert_eq!([columns(&[]), columns(&compared.changes)], [2, 3]);
+}
+
+#[test]
 fn a_table_with_only_new_rows_is_one_change() {
     let [ours, theirs] =
         [["a;b", "c;d"], ["e;f", "g;h"]].map(|rows| file(&[table(&rows), line(FEES)], &[]));

@@ -63,7 +63,7 @@ fn a_file_that_was_saved_again_has_no_change_from_a_text_in_the_older_order() {
 fn headers_that_a_round_has_reordered_or_repeated_are_no_edit() {
     let file = file(SECTIONS);
     let old = Basis { bytes: file.len(), accepted: None };
-    let new = Some(Basis { accepted: Some([].into()), ..old.clone() });
+    let new = Some(Basis { accepted: Some([].into()), ..old });
     let redline = redline("Fees\n{+Terms\n+}Order\nCover\nTerms", None);
     let export = Export { redline, old, new, ..Export::default() };
     let export = export::docx(&file.repeat(2), export).expect("a file");
