@@ -157,6 +157,33 @@ async fn only_its_author_and_editors_see_an_internal_comment() {
 }
 
 #[tier::api]
+async fn words_that_occur_twice_need_their_number() {
+    on_shared_nodes(async |cluster| {
+        let draft = Draft::of_text(cluster, TERMS).await?;
+        let mut asked = suggestion("due", "paid");
+        draft.post("suggestions", asked.clone()).await?.problem(409, "conflict")?;
+        asked["suggestions"][0]["target"]["occurrence"] = 1.into();
+        draft.write("suggestions", asked).await.map(drop)
+    })
+    .await;
+}
+
+#[tier::api]
+async fn an_export_for_the_other_side_names_no_key() {
+    on_shared_nodes(async |cluster| {
+        let draft = Draft::of_text(cluster, TERMS).await?;
+        draft.run("replace", "rent fee").await?;
+        draft.write("suggestions", suggestion("monthly", "weekly")).await?;
+        for (comments, has_key) in [("all", true), ("shared", false)] {
+            let page = draft.get(&format!("export?format=html&comments={comments}")).await?;
+            same(comments, page.text().contains("sk_"), has_key)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
 async fn a_search_finds_only_accepted_text() {
     on_shared_nodes(async |cluster| {
         let draft = Draft::of_text(cluster, TERMS).await?;

@@ -54,7 +54,7 @@ impl DocumentRight {
                 tenant.send(caller, request(tenant, caller, operation, &id).await?).await?.status;
             let lacks_file =
                 operation.path.ends_with("/rounds") && !caller.scopes.has(Scope::DocumentsWrite);
-            let wanted = self.refusal(caller).or(lacks_file.then_some(404));
+            let wanted = self.refusal(caller).or_else(|| lacks_file.then_some(404));
             if self == Self::Redline {
                 let stored = tenant.ask("GET", &format!("/v1/documents/{id}"), Value::Null).await?;
                 ensure!(status < 500, "{}: {status}", caller.name);

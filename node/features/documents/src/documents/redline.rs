@@ -77,8 +77,14 @@ pub fn id(item: Item<'_, '_>) -> Option<String> {
 
 /// Reads the fields `range` and `target`.
 pub fn place(object: &mut Object<'_, '_>) -> Option<Place> {
-    let by_text =
-        object.optional("target", |item| item.named("RedlineTarget").object(ruled_target));
+    place_with(object, Choice::Numbered)
+}
+
+/// Like [`place`], with the choice for a target that states none.
+pub(super) fn place_with(object: &mut Object<'_, '_>, unstated: Choice) -> Option<Place> {
+    let by_text = object.optional("target", |item| {
+        item.named("RedlineTarget").object(|it| ruled_target(it, unstated))
+    });
     let place = object.optional("range", range).xor(by_text);
     let old =
         object.optional("old", |old| super::text(old.about("The text that the `range` must have")));
@@ -110,7 +116,7 @@ pub fn target(object: &mut Object<'_, '_>, name: &str) -> Option<Target> {
 }
 
 /// Reads a target with its rules.
-fn ruled_target(object: &mut Object<'_, '_>) -> Option<Place> {
+fn ruled_target(object: &mut Object<'_, '_>, unstated: Choice) -> Option<Place> {
     let is_numbered = object.may_have("occurrence");
     let target = target(object, "text");
     let is_all = flag(object, "all", "Replace every occurrence");
@@ -127,7 +133,8 @@ fn ruled_target(object: &mut Object<'_, '_>) -> Option<Place> {
     let choice = match (is_all, is_unique) {
         (true, _) => Choice::All,
         (false, true) => Choice::Unique,
-        (false, false) => Choice::Numbered,
+        (false, false) if is_numbered => Choice::Numbered,
+        (false, false) => unstated,
     };
     Some(Place::Target(Target { rules: Rules { choice, comparison }, ..target? }))
 }

@@ -24,7 +24,7 @@ use super::download::{self, Download, Kind};
 use super::versions::{History, Step};
 use super::{Comments, ExportQuery, Format, compose, title};
 use crate::documents::history::DIFFS;
-use crate::documents::markup::names::Names;
+use crate::documents::markup::names::{Names, PROGRAM};
 use crate::documents::markup::stored::{self, StoredBasis};
 
 /// An export whose files are not read yet.
@@ -45,7 +45,8 @@ pub(super) async fn write(
     // The turn bounds the memory of the texts, the edits and the files.
     let turn = DIFFS.take(tenant, 1, READ_WAIT).await?;
     let to = wanted.to.unwrap_or(document.version);
-    let history = History::read(app, tenant, document, wanted.from, to).await?;
+    let unnamed = (wanted.comments != Comments::All).then_some(PROGRAM);
+    let history = History::read(app, tenant, document, wanted.from, to, unnamed).await?;
     let from = history.from;
     let markup = stored::read(app, tenant, document).await?;
     let signatures = markup.signatures().chain(history.signatures()).collect();

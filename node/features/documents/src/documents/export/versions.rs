@@ -43,6 +43,7 @@ impl History {
         document: &Document,
         from: Option<u64>,
         to: u64,
+        unnamed: Option<&str>,
     ) -> Result<Self, Problem> {
         let id = document.id;
         let mut versions = versions(app, tenant, id, from.unwrap_or(1), to).await?;
@@ -57,6 +58,9 @@ impl History {
         for mut version in versions.into_iter().rev() {
             let display_name = authors.get(&version.author).and_then(User::readable_name);
             version.remark.author_name = version.remark.author_name.or(display_name);
+            if !version.author.starts_with("user:") && version.remark.author_name.is_none() {
+                version.remark.author_name = unnamed.map(str::to_owned);
+            }
             room = room.and_then(|room| room.checked_sub(version.undo.map_or(0, |it| it.bytes)));
             reads.push(Box::pin(Step::read(app, tenant, version, room.is_some())));
         }

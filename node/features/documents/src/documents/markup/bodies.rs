@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use protocol::documents::Unit;
 use protocol::documents::markup::{MARKS_MAX, Marking, Message, NewMark, Verdict};
+use protocol::documents::{Choice, Unit};
 use web::error::Problem;
 use web::json::{FromShape, Item, Object, request_schemas};
 
 use crate::documents::fields::author;
-use crate::documents::redline::{CHANGES_MAX, place};
+use crate::documents::redline::{CHANGES_MAX, place_with};
 use crate::documents::{NUMBER_MAX, text};
 
 const MESSAGE_CHARS_MAX: usize = 10_000;
@@ -67,7 +67,7 @@ impl FromShape for Suggestions {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let all = Additions::read(object, "suggestions", |one| {
             one.named("NewSuggestion").object(|object| {
-                let place = place(object);
+                let place = place_with(object, Choice::Unique);
                 let reason = object
                     .optional("comment", |it| it.about("The reason").text(0..=MESSAGE_CHARS_MAX));
                 let reason = message(object, reason.filter(|it| !it.trim().is_empty()));
@@ -86,7 +86,7 @@ impl FromShape for Comments {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let all = Additions::read(object, "comments", |one| {
             one.named("NewComment").object(|object| {
-                let place = place(object);
+                let place = place_with(object, Choice::Unique);
                 let reply_to =
                     object.optional("reply_to", |it| id(it.about("A comment or a suggestion")));
                 let text = object.required("text", |it| it.text(1..=MESSAGE_CHARS_MAX));

@@ -10,7 +10,7 @@ use web::users::{self, Account};
 
 const FORMER_USER: &str = "A former user";
 /// The other side has no use for a part of an API key.
-const PROGRAM: &str = "A program";
+pub(in crate::documents) const PROGRAM: &str = "A program";
 
 /// The users of some signatures that still exist.
 #[derive(Default)]
