@@ -18,7 +18,7 @@ let withoutProvider;
 let chromium;
 before(async () => {
   chromium = await browser();
-  cluster = await start(GATEWAY, 1);
+  cluster = await start({ ...GATEWAY, SKEP_PAYMENTS_PLANS: 'flat' }, 1);
   withoutProvider = await start({}, 1);
 }, { timeout: 150_000 });
 after(() => Promise.all([chromium?.close(), cluster?.stop(), withoutProvider?.stop()]));
@@ -86,7 +86,7 @@ test('a tenant reads, previews and pays an invoice that an operator has credited
   await tab.getByRole('img', { name: /: 5$/u }).waitFor();
   tab.expectsErrors = true; // the browser tells of the 404
   await send(tab, 'Preview another plan', { Name: 'missing' }, 'Preview');
-  await tab.getByText('No plan has this name.').waitFor();
+  await tab.getByText('No plan on offer has this name.').waitFor();
   await press(tab, 'Cancel');
   tab.expectsErrors = false;
   await send(tab, 'Preview another plan', { Name: 'flat' }, 'Preview');

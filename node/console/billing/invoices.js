@@ -44,7 +44,7 @@ async function choosePlan(done) {
     command: (/** @type {FormData} */ form) => `skep invoice upcoming --plan ${word(nameOf(form) || 'NAME')}`,
     done: async (/** @type {FormData} */ form) => {
       await call('upcomingInvoice', { query: { plan: nameOf(form) } }).catch((problem) => {
-        throw problem.status === 404 ? new Error('No plan has this name.') : problem;
+        throw problem.status === 404 ? new Error('No plan on offer has this name.') : problem;
       });
       done(nameOf(form));
     },

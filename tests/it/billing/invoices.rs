@@ -29,7 +29,12 @@ async fn a_preview_has_the_prices_of_another_plan_and_changes_nothing() {
             json!({"documents": {"included": 2, "tiers": tiers}, "searches": each(15_000)});
         let base_minor = 7 * today()?.days_in_month() as u64;
         put_plan(cluster, "previewed", json!({"base_minor": base_minor, "prices": prices})).await?;
-        let preview = get(cluster, home, "/v1/invoices/upcoming?plan=previewed").await?;
+        let special = "/v1/invoices/upcoming?plan=previewed";
+        call(cluster, 2, &home.key, "GET", special, None).await?.problem(404, "not_found")?;
+        let asked = tests::raw::Request::get(special)
+            .bearer(cluster.admin_key()?)
+            .header("X-Tenant-Id", &home.id);
+        let preview = asked.send(&cluster.url(1)).await?.ok(200)?;
         let wanted = vec![("base", 1, 7), ("documents", 10, 20), ("searches", 1, 2)];
         same("the preview", lines(&preview)?, wanted)?;
         let draft = get(cluster, home, "/v1/invoices/upcoming").await?;

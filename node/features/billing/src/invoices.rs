@@ -18,6 +18,7 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::query::{FromQuery, Keyed, Order, Page, Parameters, Query, Segments};
 
+use crate::provider::Provider;
 use crate::reports::{self, NamedTenant, number_of};
 
 mod page;
@@ -85,6 +86,12 @@ async fn upcoming(
 ) -> HttpResult {
     let mut plan = None;
     if let Some(name) = name {
+        // Any other plan may have the special prices of another customer. Only operators have no key.
+        if caller.key().is_some_and(|key| key.tenant.plan.name != name)
+            && !Provider::lists(&app, &name)
+        {
+            return Err(Problem::not_found());
+        }
         app.sync_map().await?;
         plan = Some(Box::new(app.map()?.plans.get(&name).ok_or_else(Problem::not_found)?.clone()));
     }

@@ -76,6 +76,11 @@ impl Provider {
         Ok(plans.filter(|plan| plan.pricing.base_minor > 0).cloned().collect())
     }
 
+    /// Whether `payments.plans` names a plan.
+    pub(crate) fn lists(app: &App, plan: &Name) -> bool {
+        Self::on(app).is_ok_and(|provider| provider.plans.contains(plan))
+    }
+
     /// The amount that pays a debt. The provider may have a minimum, whose rest becomes a credit.
     #[must_use]
     pub fn payable(&self, due_minor: u64) -> u64 {
