@@ -89,9 +89,9 @@ pub(crate) fn found_in(reports: &BTreeMap<NodeId, Report>) -> BTreeSet<Trouble> 
     found
 }
 
-/// The median time of a sync on the other nodes.
+/// The median time of a sync on the other nodes. A stalled node only repeats its last time.
 pub(crate) fn sync_ms_beside(reports: &BTreeMap<NodeId, Report>, node: NodeId) -> Option<u64> {
-    let others = reports.iter().filter(|(other, _)| **other != node);
+    let others = reports.iter().filter(|(other, report)| **other != node && !report.is_stalled);
     let mut all: Vec<u64> = others.filter_map(|(_, report)| report.sync_ms).collect();
     all.sort_unstable();
     all.get(all.len().saturating_sub(1) / 2).copied()
@@ -214,6 +214,13 @@ mod tests {
         assert_ne!(troubles.rank_at_worst(NodeId(3)), Rank::default());
         run(&mut troubles, 1, &cut(&[]));
         assert_eq!(troubles.rank_at_worst(NodeId(3)), Rank::default());
+    }
+
+    #[test]
+    fn no_disk_is_slow_beside_the_last_time_of_a_stalled_one() {
+        let mut reports = syncing([0, 90, 107]);
+        reports.get_mut(&NodeId(1)).unwrap().is_stalled = true;
+        assert_eq!(moves(&reports), [(1, 2), (1, 3)]);
     }
 
     #[test]
