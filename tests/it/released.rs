@@ -80,7 +80,11 @@ async fn opens_whole(commit: &str, digest: ResultsDigest) -> Result<()> {
     for (path, bytes) in (0..3).flat_map(|i| tests::disk::files(&cluster.data(i))) {
         let has = |word: &str| memchr::memmem::find(&bytes, word.as_bytes()).is_some();
         let is_log = path.extension().is_some_and(|it| it == "log" || it == "jsonl");
-        ensure!(is_log || !["req_", "\"risk\"", SEARCHED].into_iter().any(has), "{path:?}");
+        let found = ["\"risk\"", SEARCHED]
+            .into_iter()
+            .find(|word| has(word))
+            .or_else(|| request_id(&bytes));
+        ensure!(is_log || found.is_none(), "{path:?} has {found:?}");
     }
     cluster.kill_all().await?;
     cluster.restart_all().await?;
@@ -93,6 +97,13 @@ async fn opens_whole(commit: &str, digest: ResultsDigest) -> Result<()> {
     let cluster = Cluster::revive(new_home, &admin, &tenant, Options::default()).await?;
     is_whole(&cluster, &truth, digest).await.context("the backup")?;
     accounts::are_whole(&cluster, &truth).await.context("the accounts in the backup")
+}
+
+/// The start of the first id of a request. Its four bytes of prefix alone also occur by chance in encrypted files.
+fn request_id(bytes: &[u8]) -> Option<&str> {
+    let mut starts =
+        memchr::memmem::find_iter(bytes, b"req_").filter_map(|at| bytes.get(at..at + 20));
+    str::from_utf8(starts.find(|id| id[4..].iter().all(u8::is_ascii_alphanumeric))?).ok()
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<T> {
