@@ -31,9 +31,8 @@ async fn a_preview_has_the_prices_of_another_plan_and_changes_nothing() {
         put_plan(cluster, "previewed", json!({"base_minor": base_minor, "prices": prices})).await?;
         let special = "/v1/invoices/upcoming?plan=previewed";
         call(cluster, 2, &home.key, "GET", special, None).await?.problem(404, "not_found")?;
-        let asked = tests::raw::Request::get(special)
-            .bearer(cluster.admin_key()?)
-            .header("X-Tenant-Id", &home.id);
+        let asked =
+            Request::get(special).bearer(cluster.admin_key()?).header("X-Tenant-Id", &home.id);
         let preview = asked.send(&cluster.url(1)).await?.ok(200)?;
         let wanted = vec![("base", 1, 7), ("documents", 10, 20), ("searches", 1, 2)];
         same("the preview", lines(&preview)?, wanted)?;
