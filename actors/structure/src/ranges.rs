@@ -48,7 +48,7 @@ impl<'a> Edits<'a> {
         Self::new(old, new, vec![[0..old.len(), 0..new.len()]])
     }
 
-    /// What stands in the place of a range.
+    /// The range of the new text that stands in the place of an old one.
     #[must_use]
     pub fn place(&self, range: &Range<usize>) -> Range<usize> {
         moved(&self.words, range)

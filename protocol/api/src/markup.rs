@@ -26,7 +26,7 @@ pub struct Suggestion {
     pub changes: Vec<Replacement>,
     /// A name for people to read. skep does not verify one that a file or a request has stated.
     pub author: String,
-    /// Who has made the request, if `author` is a stated name.
+    /// The caller, if it is a key or has stated another `author`.
     pub entered_by: Option<String>,
     /// The caller has made it.
     pub mine: bool,
@@ -73,7 +73,7 @@ pub struct CommentMessage {
     /// The first message of a comment has the id of the comment.
     pub id: u32,
     pub author: String,
-    /// Who has made the request, if `author` is a stated name.
+    /// The caller, if it is a key or has stated another `author`.
     pub entered_by: Option<String>,
     /// The caller has written it.
     pub mine: bool,

@@ -165,7 +165,7 @@ pub struct Message {
     pub is_internal: bool,
 }
 
-/// Who has made something, and when. The names of users are looked up when they are shown.
+/// The author and the date of a mark or a decision. The names of users are looked up when they are shown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
     /// The actor of the audit record.

@@ -18,7 +18,7 @@ pub(super) const TIME_LIMIT: Duration = Duration::from_secs(5);
 /// A DOCX without tracked changes.
 pub(super) type Materialized = Exported;
 
-/// Whose numbers count where a file and a text differ in nothing else.
+/// The source of the numbers where a file and a text differ in nothing else.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Numbers {
     /// Those of the text, even if they have to be typed.

@@ -43,7 +43,7 @@ const NEW: usize = 1;
 const SIDES: [usize; 2] = [OLD, NEW];
 const ATTEMPTS_MAX: usize = 6;
 
-/// Who made the changes. Each number is an index of `revisions`.
+/// The authors of the changes. Each number is an index of `revisions`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credits {
     pub(super) revisions: Vec<Revision>,
@@ -76,7 +76,7 @@ pub(super) struct Change {
     pub(super) parts: Vec<Hunk>,
 }
 
-/// What a comparison tracks beyond the words. It grows until the result passes its check.
+/// The differences that a comparison tracks beyond the words. They grow until the result passes its check.
 #[derive(Default)]
 struct Attempt {
     /// Whether each end of a section must be where the new file has it. Programs shift them when they save.

@@ -19,7 +19,7 @@ use crate::documents::markup::{self, Accepted, Misfit};
 use crate::indexes::unless_lost;
 use crate::owner_request::OwnerError;
 
-/// What the splices of a version say about its edits.
+/// The precision with which the splices of a version show its edits.
 #[derive(Clone, Copy)]
 pub(super) enum Precision {
     Exact,

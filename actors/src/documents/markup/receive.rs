@@ -136,7 +136,7 @@ fn add_comment(markup: &mut Markup, mut new: Comment, met: &mut BTreeSet<u32>) {
         known.push(message);
     }
     if let Some(comment) = comments.iter_mut().find(|it| it.id == id) {
-        // Nobody would see a reply in a resolved comment.
+        // The list hides resolved comments, so a new reply reopens its comment.
         comment.is_resolved &= !has_news;
     }
 }

@@ -793,7 +793,7 @@ class CommentMessage:
     author: str
     created_at: str
     entered_by: str | None = None
-    """Who has made the request, if `author` is a stated name."""
+    """The caller, if it is a key or has stated another `author`."""
     id: int
     """The first message of a comment has the id of the comment."""
     internal: bool
@@ -4953,7 +4953,7 @@ class Suggestion:
     created_at: str
     decided_by: str | None = None
     entered_by: str | None = None
-    """Who has made the request, if `author` is a stated name."""
+    """The caller, if it is a key or has stated another `author`."""
     id: int
     messages: list[CommentMessage]
     """Its reason, and the replies."""

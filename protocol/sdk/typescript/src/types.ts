@@ -662,7 +662,7 @@ export interface Comment {
 export interface CommentMessage {
   author: string;
   created_at: string;
-  /** Who has made the request, if `author` is a stated name. */
+  /** The caller, if it is a key or has stated another `author`. */
   entered_by?: string | null;
   /** The first message of a comment has the id of the comment. */
   id: number;
@@ -4759,7 +4759,7 @@ export interface Suggestion {
   changes: Replacement[];
   created_at: string;
   decided_by?: string | null;
-  /** Who has made the request, if `author` is a stated name. */
+  /** The caller, if it is a key or has stated another `author`. */
   entered_by?: string | null;
   id: number;
   /** Its reason, and the replies. */

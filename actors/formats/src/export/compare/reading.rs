@@ -1,4 +1,4 @@
-//! What the check of a comparison looks at. It comes from the reader of imports, and not from the comparison's units.
+//! The lines and numbers that check a comparison. They come from the reader of imports, not from its own units.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

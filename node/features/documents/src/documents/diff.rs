@@ -77,10 +77,8 @@ mod tests {
                     .map(|_| ["a", "ö", " ", "😀", "\r\n", "\n1. "][random.random_range(0..6)])
                     .collect()
             });
-            let (changes, mut text) = (
-                diff(&old, &new, Unit::Char, Numbers::Text, round % 7 + 1),
-                old.chars().collect::<Vec<_>>(),
-            );
+            let changes = diff(&old, &new, Unit::Char, Numbers::Text, round % 7 + 1);
+            let mut text: Vec<char> = old.chars().collect();
             assert!(changes.len() <= round % 7 + 1);
             for Replacement { range, old, replacement } in changes.iter().rev() {
                 let replaced = text.splice(range.start..range.end, replacement.chars());
