@@ -50,7 +50,16 @@ pub fn renumbered(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
 /// As [`renumbered`], for a text that lags behind the one that Word has counted. A number needs no neighbour there.
 #[must_use]
 pub fn recounted(stale: &str, counted: &str, deadline: Instant) -> Vec<Hunk> {
-    Comparison::new([stale, counted], deadline).renumbered(Number::lags_behind)
+    let comparison = Comparison::new([stale, counted], deadline);
+    let numbers: HashSet<_> = comparison.renumbered(Number::lags_behind).into_iter().collect();
+    // A mark can be behind although its note is not. It counts if Word has a note that the stale text has no mark for.
+    let lost: HashSet<_> = &notes_without_mark(stale) - &notes_without_mark(counted);
+    let mut hunks = comparison.hunks;
+    hunks.retain(|hunk @ [old, new]| {
+        numbers.contains(hunk)
+            || is_mark(stale, old) && is_mark(counted, new) && lost.contains(&counted[new.clone()])
+    });
+    hunks
 }
 
 /// Those of the [`hunks`] that have the form of [`renumbered`] ones, whether or not the texts count along. They may be
@@ -62,12 +71,7 @@ pub fn relabelled(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
     let pairs = relabelled.into_iter().map(|[from, to]| [&lines[0][from], &lines[1][to]]);
     let numbered = pairs.filter(|pair| pair.iter().all(|line| !line.number.is_empty()));
     let places: HashSet<_> = numbered.map(|pair| pair.map(Line::number_bytes)).collect();
-    let is_mark = |(text, bytes): (&str, &Range<usize>)| {
-        text[..bytes.start].ends_with('[')
-            && text[bytes.end..].starts_with(']')
-            && numbers::mark(&text[bytes.clone()]).is_some()
-    };
-    hunks.retain(|hunk| places.contains(hunk) || texts.into_iter().zip(hunk).all(is_mark));
+    hunks.retain(|hunk| places.contains(hunk) || is_mark(old, &hunk[0]) && is_mark(new, &hunk[1]));
     hunks
 }
 
@@ -228,6 +232,27 @@ impl Line<'_> {
         let pieces = self.rest.trim_end_matches('\n').split_inclusive(['[', ']']);
         pieces.filter(|piece| piece.strip_suffix(']').and_then(numbers::mark).is_none()).collect()
     }
+}
+
+/// Whether some bytes are a number in brackets.
+fn is_mark(text: &str, bytes: &Range<usize>) -> bool {
+    text[..bytes.start].ends_with('[')
+        && text[bytes.end..].starts_with(']')
+        && numbers::mark(&text[bytes.clone()]).is_some()
+}
+
+/// The numbers in brackets that begin a line and stand nowhere else.
+fn notes_without_mark(text: &str) -> HashSet<&str> {
+    let mut notes = HashSet::new();
+    let mut marks = HashSet::new();
+    for line in text.lines() {
+        let mut numbers = line.split('[').skip(1).filter_map(|it| Some(it.split_once(']')?.0));
+        if line.starts_with('[') {
+            notes.extend(numbers.next());
+        }
+        marks.extend(numbers);
+    }
+    &notes - &marks
 }
 
 fn lines(text: &str) -> Vec<Line<'_>> {

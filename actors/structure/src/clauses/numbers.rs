@@ -147,7 +147,12 @@ impl<'a> Number<'a> {
         let has_levels = !counted.readings[0].parents.is_empty();
         let is_in_list = counted.is_counted || counted.has_neighbour || has_levels;
         let is_item = counted.begins_sentence || !self.is_doubtful && !counted.has_cells;
-        let has_form = |it: &Reading<'_>| self.readings.iter().any(|own| own.form == it.form);
+        // A clause that has joined another list may have lost or gained its full stop.
+        let has_form = |it: &Reading<'_>| {
+            self.readings.iter().any(|own| {
+                own.form == it.form || has_levels && own.parents.len() == it.parents.len()
+            })
+        };
         self.can_become(counted, shift_max)
             || is_in_list && is_item && counted.readings.iter().any(has_form)
     }
