@@ -52,8 +52,11 @@ pub fn renumbered(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
 pub fn recounted(stale: &str, counted: &str, deadline: Instant) -> Vec<Hunk> {
     let comparison = Comparison::new([stale, counted], deadline);
     let numbers: HashSet<_> = comparison.renumbered(Number::lags_behind).into_iter().collect();
-    // A mark can be behind although its note is not. It counts if Word has a note that the stale text has no mark for.
-    let lost: HashSet<_> = &notes_without_mark(stale) - &notes_without_mark(counted);
+    // After a space a mark may be a blank of a draft. It is none if a note would have no mark without it.
+    let notes: HashSet<_> =
+        counted.lines().filter_map(|it| bracketed(it.strip_prefix('[')?)).collect();
+    let marks = stale.lines().flat_map(|line| line.trim_start_matches('[').split('[').skip(1));
+    let lost = &notes - &marks.filter_map(bracketed).collect();
     let mut hunks = comparison.hunks;
     hunks.retain(|hunk @ [old, new]| {
         numbers.contains(hunk)
@@ -66,8 +69,7 @@ pub fn recounted(stale: &str, counted: &str, deadline: Instant) -> Vec<Hunk> {
 /// amounts, so the caller must know which numbers are counted.
 #[must_use]
 pub fn relabelled(old: &str, new: &str, deadline: Instant) -> Vec<Hunk> {
-    let Comparison { texts, lines, mut hunks, relabelled, .. } =
-        Comparison::new([old, new], deadline);
+    let Comparison { lines, mut hunks, relabelled, .. } = Comparison::new([old, new], deadline);
     let pairs = relabelled.into_iter().map(|[from, to]| [&lines[0][from], &lines[1][to]]);
     let numbered = pairs.filter(|pair| pair.iter().all(|line| !line.number.is_empty()));
     let places: HashSet<_> = numbered.map(|pair| pair.map(Line::number_bytes)).collect();
@@ -241,18 +243,8 @@ fn is_mark(text: &str, bytes: &Range<usize>) -> bool {
         && numbers::mark(&text[bytes.clone()]).is_some()
 }
 
-/// The numbers in brackets that begin a line and stand nowhere else.
-fn notes_without_mark(text: &str) -> HashSet<&str> {
-    let mut notes = HashSet::new();
-    let mut marks = HashSet::new();
-    for line in text.lines() {
-        let mut numbers = line.split('[').skip(1).filter_map(|it| Some(it.split_once(']')?.0));
-        if line.starts_with('[') {
-            notes.extend(numbers.next());
-        }
-        marks.extend(numbers);
-    }
-    &notes - &marks
+fn bracketed(rest: &str) -> Option<&str> {
+    rest.split_once(']').map(|(number, _)| number)
 }
 
 fn lines(text: &str) -> Vec<Line<'_>> {

@@ -142,6 +142,7 @@ fn the_last_item_of_a_list_is_recounted() {
 fn a_mark_after_a_space_and_a_number_of_another_list_are_recounted() {
     let [old, new] = ["1", "2"].map(|it| format!("Fees[1] are [{it}]due.\n[1] Net\n[2] At once"));
     assert_eq!(shown(recounted, &old, &new), ["1>2"]);
+    assert_eq!(shown(recounted, &old.replace("[2]", "[1]"), &new), ["1>2", "[1]>[2]"]);
     let [old, new] = ["3", "1"].map(|it| format!("Fees[1] are due in [{it}] days.\n[1] Net"));
     assert_eq!(shown(recounted, &old, &new), [""; 0]);
     let [old, new] = ["3.4.", "2.2"].map(|it| format!("2.1 Fees are due.\n{it} Tax is extra."));
