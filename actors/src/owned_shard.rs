@@ -61,6 +61,13 @@ impl OwnedShard {
         self.router.active_since()
     }
 
+    /// The terms of the cluster, if the shard has older ones.
+    pub(crate) fn newer_terms(&self) -> Option<Box<protocol::billing::terms::Terms>> {
+        let own = self.group.view().billing.terms()?.version;
+        let terms = self.router.terms();
+        (terms.version > own).then(|| Box::new(terms))
+    }
+
     /// Shard time and monotonic shard time now, with the tenant's offset from UTC.
     pub(crate) fn stamp(&self, view: &StateMachine, tenant: TenantId) -> CommandTime {
         state_query::stamp(view, tenant, self.clock.stamp())
@@ -103,9 +110,12 @@ impl OwnedShard {
         self.replicate(command, idempotency, request_info, blobs).await
     }
 
-    /// Makes the shard keep accounts and feeds, each as soon as every node can apply the entries.
+    /// Makes the shard keep accounts, feeds and books, each as soon as every node can apply the entries.
     pub(crate) async fn begin_tables(&self) -> Result<(), OwnerError> {
-        let (command, is_active) = if self.supports_protocol(ProtocolRange::FEED) {
+        let (command, is_active) = if self.supports_protocol(ProtocolRange::BOOKS) {
+            // Newer terms follow with their invalidation.
+            (Command::Terms(Box::default()), self.group.view().billing.terms().is_some())
+        } else if self.supports_protocol(ProtocolRange::FEED) {
             (Command::BeginFeed, self.group.view().feed.is_active())
         } else {
             (Command::BeginBilling, self.group.view().billing.is_active())
@@ -225,7 +235,7 @@ pub(crate) fn invalidation_of(command: &Command) -> Option<Invalidation> {
         Command::Transact(tenant, transaction) => {
             changes_rights(transaction).then_some(Invalidation { tenant: Some(*tenant) })
         }
-        Command::Plan(_) => Some(Invalidation { tenant: None }),
+        Command::Plan(_) | Command::Terms(_) => Some(Invalidation { tenant: None }),
         Command::OpenEpoch(_)
         | Command::DigestMarker
         | Command::Usage(..)

@@ -115,6 +115,13 @@ impl Router {
         self.inner.host.map().borrow().clone()
     }
 
+    /// The operator's terms as this node knows them.
+    #[must_use]
+    pub fn terms(&self) -> protocol::billing::terms::Terms {
+        let meta = self.inner.host.group(GroupId::META);
+        meta.and_then(|meta| meta.view().billing.terms().cloned()).unwrap_or_default()
+    }
+
     /// See [`NodeHost::active_since`].
     pub(crate) fn active_since(&self) -> Option<protocol::Time> {
         self.inner.host.active_since()

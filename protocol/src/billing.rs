@@ -8,7 +8,16 @@ use crate::prices::{CENT_MICROS, Counts, Meter, Rounding, Unit};
 use crate::time::Month;
 use crate::{KeyId, TenantId, Time};
 
-/// The currency of all amounts.
+pub mod books;
+pub mod customers;
+pub mod entries;
+mod invoices;
+pub mod payments;
+pub mod terms;
+
+pub use invoices::{Booked, Invoice, Status, UnitPrice};
+
+/// The currency of a cluster whose operator has chosen none.
 pub const CURRENCY: &str = "USD";
 /// Most credits that an operator can give to one tenant. Payments are never refused.
 pub const CREDITS_MAX: u64 = 10_000;
@@ -23,6 +32,8 @@ pub enum Item {
     /// The base fee; its quantity is days.
     Base,
     Usage(Meter),
+    /// The rest of the fee of a plan that was bought, used up and left within one month.
+    Allowance,
 }
 
 impl Item {
@@ -31,6 +42,7 @@ impl Item {
     pub fn name(self) -> &'static str {
         match self {
             Self::Base => "base",
+            Self::Allowance => "allowance",
             Self::Usage(meter) => meter.name(),
         }
     }
@@ -41,7 +53,7 @@ impl Item {
     pub fn divisor(self, month: Month) -> u64 {
         match self {
             Self::Base => month.days().count() as u64,
-            Self::Usage(_) => 1,
+            Self::Usage(_) | Self::Allowance => 1,
         }
     }
 }
@@ -116,55 +128,6 @@ impl Rounding {
     }
 }
 
-/// The state of an invoice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Status {
-    /// Its period is still running.
-    Draft,
-    Open,
-    Paid(Time),
-}
-
-impl Status {
-    /// The name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Draft => "draft",
-            Self::Open => "open",
-            Self::Paid(_) => "paid",
-        }
-    }
-}
-
-/// The bill for a month or a part of it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invoice {
-    /// The number of its period, from 1. A month without a line has a number and no invoice.
-    pub number: u64,
-    pub month: Month,
-    pub starts_at: Time,
-    pub ends_at: Time,
-    pub status: Status,
-    pub lines: Vec<Line>,
-    /// The part of the lines that credits have paid.
-    pub credit_minor: u64,
-}
-
-impl Invoice {
-    /// The sum of the lines.
-    #[must_use]
-    pub fn subtotal_minor(&self) -> u64 {
-        self.lines.iter().map(|line| line.amount_minor).sum()
-    }
-
-    /// The amount that is left to pay after credits.
-    #[must_use]
-    pub fn total_minor(&self) -> u64 {
-        self.subtotal_minor() - self.credit_minor
-    }
-}
-
 impl InvoiceId {
     /// The id of an invoice. Those of two tenants differ, because the ids of tenants have random bits.
     #[must_use]
@@ -179,7 +142,7 @@ impl InvoiceId {
     }
 }
 
-/// Money that pays for later invoices.
+/// Money that pays for invoices.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credit {
     /// Counted from 1 for each tenant.
@@ -289,6 +252,7 @@ pub enum Query {
         after: Option<RowId>,
         limit: u32,
     },
+    Books(books::Query),
 }
 
 /// The answer to a [`Query`].
@@ -307,6 +271,7 @@ pub enum Report {
     /// The newest month first.
     Months(Vec<(Month, crate::usage::Usage)>),
     Ledger(Vec<(RowId, Amount)>),
+    Books(books::Report),
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ pub struct Proposal {
     pub blobs: Vec<Bytes>,
 }
 
-extended!(Proposal { at, idempotency, command, [request_info + blobs] });
+extended!(Proposal { at, idempotency, command, request_info + blobs });
 
 impl Proposal {
     /// Encodes the proposal as a part of a log entry.
@@ -153,6 +153,8 @@ pub enum Command {
     /// protocol version [`ProtocolRange::FEED`].
     BeginFeed,
     Measure(Vec<measures::Measured>),
+    /// Gives the shard newer terms. From the first such entry on it keeps books, which need [`ProtocolRange::BOOKS`].
+    Terms(Box<billing::terms::Terms>),
 }
 
 impl Command {
@@ -202,6 +204,7 @@ impl Command {
             | Self::BeginBilling
             | Self::BeginFeed
             | Self::Measure(_)
+            | Self::Terms(_)
             | Self::Tally(_)
             | Self::KeysUsed(_) => None,
         }

@@ -50,7 +50,7 @@ uuid_id!(
 impl TenantId {
     /// Id of the cluster itself, for data such as its own audit chain. No tenant has this id.
     pub const CLUSTER: Self = Self(0);
-    /// The ids of the directory differ from this one in their last byte. No UUID of version 7 is among them.
+    /// The ids of the directory differ from this one in their bucket. No UUID of version 7 is among them.
     const DIRECTORY: u128 = 0xffff << 112;
 
     /// The part of the directory that has a key. The directory holds records that belong to no tenant, such as the
@@ -61,10 +61,17 @@ impl TenantId {
         Self(Self::DIRECTORY | u128::from(key.0[0]))
     }
 
+    /// The part of the directory in a bucket. The timers and the journal of a shard's books belong to one, so that they
+    /// outlive tenants.
+    #[must_use]
+    pub fn directory_in(bucket: u16) -> Self {
+        Self(Self::DIRECTORY | u128::from(bucket % BUCKETS))
+    }
+
     /// See [`Self::directory_of`].
     #[must_use]
     pub fn is_directory(self) -> bool {
-        self.0 & !0xff == Self::DIRECTORY
+        self.0 & !u128::from(BUCKETS - 1) == Self::DIRECTORY
     }
 }
 

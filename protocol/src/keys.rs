@@ -242,7 +242,7 @@ pub struct Key {
     pub ip_allow: Addresses,
 }
 
-extended!(Key { id, name, digest, prefix, scopes, overrides, created_at, [expires_at + ip_allow] });
+extended!(Key { id, name, digest, prefix, scopes, overrides, created_at, expires_at + ip_allow });
 
 /// Overrides of the limits of one API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -345,7 +345,7 @@ pub struct NewKey {
     pub ip_allow: Addresses,
 }
 
-extended!(NewKey { name, digest, prefix, scopes, overrides, [expires_at + ip_allow] });
+extended!(NewKey { name, digest, prefix, scopes, overrides, expires_at + ip_allow });
 
 /// Most keys in one [`crate::Command::KeysUsed`].
 pub const USED_KEYS_MAX: usize = 4_096;

@@ -467,6 +467,8 @@ pub enum Command {
         /// Set while a jump of the clocks waits for its confirmation.
         held_since: Option<Time>,
     },
+    /// Rejected unless their version is the next one.
+    SetTerms(Box<crate::billing::terms::Terms>),
 }
 
 #[cfg(test)]

@@ -407,7 +407,7 @@ pub struct KeyView {
     pub restrictions: Restrictions,
 }
 
-extended!(KeyView { caller, admission, limits, [ends_ms + restrictions] });
+extended!(KeyView { caller, admission, limits, ends_ms + restrictions });
 
 /// The limits on a caller besides its scopes and its quotas.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

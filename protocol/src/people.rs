@@ -308,7 +308,7 @@ pub struct EncodedMember {
     pub reach: Reach,
 }
 
-extended!(EncodedMember { id, role, [email + reach], scopes });
+extended!(EncodedMember { id, role, email + reach, scopes });
 
 impl From<EncodedMember> for Member {
     fn from(EncodedMember { id, role, email, scopes, reach }: EncodedMember) -> Self {

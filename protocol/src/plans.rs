@@ -56,7 +56,7 @@ pub struct Plan {
 
 extended!(Plan {
     name, version, limits, price_micros, cached_price_micros, features, trial_days, models,
-    [default_model + pricing]
+    default_model + pricing
 });
 
 impl Plan {
@@ -90,6 +90,21 @@ impl Plan {
     #[must_use]
     pub fn prices(&self, meter: Meter) -> bool {
         self.pricing.prices.contains_key(&meter)
+    }
+
+    /// Whether it can cost anything.
+    #[must_use]
+    pub fn is_paid(&self) -> bool {
+        self.pricing.base_minor > 0
+            || self.price_micros > 0
+            || self.pricing.prices.values().any(|price| price.highest_micros() > 0)
+    }
+
+    /// This plan at the prices of another.
+    #[must_use]
+    pub fn priced_as(&self, other: &Self) -> Self {
+        let Self { price_micros, cached_price_micros, .. } = *other;
+        Self { price_micros, cached_price_micros, pricing: other.pricing.clone(), ..self.clone() }
     }
 
     /// How its invoices are rounded.

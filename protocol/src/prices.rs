@@ -201,6 +201,26 @@ impl Rate<'_> {
         of_fresh.saturating_add(self.sum(used + fresh, count - fresh, self.cached_micros))
     }
 
+    /// The units of [`Self::cost`], by their prices.
+    #[must_use]
+    pub fn units_by_price(&self, used: u64, count: u64, cached: u64) -> BTreeMap<u64, u64> {
+        let end = used + count;
+        let first_cached = end - cached.min(count);
+        let mut borders = vec![used, first_cached, end];
+        if let Some(price) = self.price {
+            let tiers = price.tiers.iter().filter_map(|tier| tier.up_to).chain([0]);
+            borders.extend(tiers.map(|it| it.saturating_add(price.included).clamp(used, end)));
+        }
+        borders.sort_unstable();
+        borders.dedup();
+        let mut units = BTreeMap::new();
+        for pair in borders.windows(2) {
+            *units.entry(self.cost(pair[0], 1, (pair[0] >= first_cached).into())).or_default() +=
+                pair[1] - pair[0];
+        }
+        units
+    }
+
     /// The most that one unit can cost.
     #[must_use]
     pub fn highest_micros(&self) -> u64 {

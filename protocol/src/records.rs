@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
+use crate::billing::books::Booking;
 use crate::encryption::Encryption;
 use crate::jobs::{self, Blob};
 use crate::limits::BillingContext;
@@ -15,6 +16,7 @@ use crate::outbox::{Event, Message};
 use crate::prices::Meter;
 
 mod key;
+mod payments;
 pub mod timers;
 
 pub use key::{BadKey, KEY_BYTES_MAX, RecordKey};
@@ -156,7 +158,8 @@ impl Transaction {
             | Write::Publish(_)
             | Write::Backdate(..)
             | Write::Meter(..)
-            | Write::Deposit(_) => false,
+            | Write::Deposit(_)
+            | Write::Book(_) => false,
         };
         self.admission == Admission::Free && self.writes.iter().all(fits)
     }
@@ -228,6 +231,8 @@ pub enum Write {
     Meter(Meter, u64),
     /// Puts money into the tenant's account.
     Deposit(Deposit),
+    /// Changes the books. A transaction of this write alone also works for a deleted tenant.
+    Book(Booking),
 }
 
 impl Write {

@@ -24,6 +24,8 @@ pub fn changes_rights(transaction: &Transaction) -> bool {
         Write::Delete(id) => {
             [User::NAME, Role::NAME, Session::NAME, Flags::NAME].contains(&id.collection.as_str())
         }
+        // Also a change that only files: the end of a month changes plans in any entry, and wakes their customers.
+        Write::Book(_) => true,
         Write::Send(_)
         | Write::Publish(_)
         | Write::Backdate(..)

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::addresses::Addresses;
 use crate::codec::extended;
 use crate::keys::NewKey;
+use crate::limits::Policy;
 use crate::plans::{Limits, Overrides, Plan};
 use crate::usage::Report;
 use crate::{Name, TenantId, Time};
@@ -26,17 +27,29 @@ pub struct Tenant {
     pub suspended: bool,
     pub created_at: Time,
     pub updated_at: Time,
-    /// End of the trial; `None` on a paid plan.
+    /// End of the trial or of a cancelled plan; `None` on a paid plan.
     pub trial_ends_at: Option<Time>,
     /// Number of changes, from 1; used as the `ETag`.
     pub version: u64,
     /// The clients that may use the tenant's API keys and sessions.
     pub ip_allow: Addresses,
+    pub standing: Standing,
+}
+
+/// The part of a tenant's books that decides about its requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    /// It is suspended until it pays.
+    pub is_unpaid: bool,
+    /// Its trial ends in its paid plan.
+    pub renews: bool,
+    /// Its own limit below the budget of its plan.
+    pub cap_minor: Option<u64>,
 }
 
 extended!(Tenant {
-    id, name, plan, overrides, domain, time_zone, region, model, suspended, created_at, updated_at,
-    [trial_ends_at + ip_allow], version
+    id, name, plan, overrides, domain, time_zone, region, model + standing, suspended, created_at, updated_at,
+    trial_ends_at + ip_allow, version
 });
 
 /// Status of a tenant. It decides whether the tenant's API keys work.
@@ -53,8 +66,26 @@ impl Tenant {
     /// The status at `now`, in shard time.
     #[must_use]
     pub fn status(&self, now: Time) -> Status {
+        if self.suspended || self.standing.is_unpaid {
+            Status::Suspended
+        } else {
+            self.plan_status(now)
+        }
+    }
+
+    /// Whether a change to this plan holds at once. Otherwise its allowance could be used up and not paid for.
+    #[must_use]
+    pub fn is_upgrade(&self, plan: &Plan, now: Time) -> bool {
+        let fee = self.plan.pricing.base_minor;
+        self.plan_status(now) != Status::Active
+            || plan.name != self.plan.name && (fee == 0 || plan.pricing.base_minor > fee)
+    }
+
+    /// The status that it would have without a suspension.
+    #[must_use]
+    pub fn plan_status(&self, now: Time) -> Status {
         match self.trial_ends_at {
-            _ if self.suspended => Status::Suspended,
+            Some(end) if now >= end && self.standing.renews => Status::Active,
             Some(end) if now >= end => Status::Expired,
             Some(_) => Status::Trial,
             None => Status::Active,
@@ -79,10 +110,16 @@ impl Tenant {
         self.model.as_ref() == Some(model) || self.plan.may_use(model)
     }
 
-    /// The effective limits: those of the plan, with the overrides.
+    /// The effective limits: those of the plan, with the overrides and the tenant's cap.
     #[must_use]
     pub fn limits(&self) -> Limits {
-        self.overrides.over(&self.plan)
+        let mut limits = self.overrides.over(&self.plan);
+        if let Some(cap) = self.standing.cap_minor {
+            let enforced = limits.budget.filter(|_| !limits.shadow.has(Policy::Budget));
+            limits.budget = Some(enforced.map_or(cap, |budget| budget.min(cap)));
+            limits.shadow = limits.shadow.iter().filter(|&it| it != Policy::Budget).collect();
+        }
+        limits
     }
 }
 

@@ -135,6 +135,12 @@ impl Time {
         Self(self.0.saturating_add(ms))
     }
 
+    /// So many times 24 hours later.
+    #[must_use]
+    pub fn plus_days(self, days: u16) -> Self {
+        self.plus_ms(Self::of_day(days.into()).0)
+    }
+
     /// Milliseconds from `earlier` to this; 0 when `earlier` is later.
     #[must_use]
     pub fn ms_since(self, earlier: Self) -> u64 {

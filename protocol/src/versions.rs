@@ -114,6 +114,9 @@ impl ProtocolRange {
     /// First version with suggestions, comments and commenters.
     pub const MARKUP: u16 = 17;
 
+    /// First version in which shards keep books, and invoices are collected.
+    pub const BOOKS: u16 = 17;
+
     /// Whether this version is supported.
     #[must_use]
     pub fn supports(self, version: u16) -> bool {

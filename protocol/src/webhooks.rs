@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
+use crate::billing::entries::Kind;
 use crate::documents::EVENT_TYPES;
 use crate::keys::Scope;
 use crate::outbox::{AUDIT_RECORDED, WebhookId};
@@ -31,11 +32,13 @@ pub const INCIDENT_EXPECTED: &str = "incident.expected";
 pub const INCIDENT_CLOSED: &str = "incident.closed";
 pub const PLAN_CHANGED: &str = "plan.changed";
 pub const FLAG_CHANGED: &str = "flag.changed";
+/// An entry of any customer, in the feed of the operator's own tenant.
+pub const BOOKS_ENTRY: &str = "books.entry";
 /// The events of users and keys, which need the scope `keys:read`.
 pub const OF_CREDENTIALS: [&str; 6] =
     ["user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted"];
 /// The events that a webhook can choose. All but the last are also in the feed.
-pub const EVENTS: [&str; 33] = [
+pub const EVENTS: [&str; 51] = [
     "job.completed",
     "job.failed",
     "job.cancelled",
@@ -68,6 +71,24 @@ pub const EVENTS: [&str; 33] = [
     PLAN_CHANGED,
     FLAG_CHANGED,
     EVENT_TYPES[4],
+    Kind::Voided.name(),
+    Kind::Overdue.name(),
+    Kind::Credited.name(),
+    Kind::Reopened.name(),
+    Kind::Granted.name(),
+    Kind::Failed.name(),
+    Kind::Refunded.name(),
+    Kind::Disputed.name(),
+    Kind::Won.name(),
+    Kind::Lost.name(),
+    Kind::Recovered.name(),
+    Kind::Suspended.name(),
+    Kind::Resumed.name(),
+    Kind::Scheduled.name(),
+    Kind::Cancelled.name(),
+    Kind::Repriced.name(),
+    Kind::TrialEnding.name(),
+    BOOKS_ENTRY,
     AUDIT_RECORDED,
 ];
 /// The number of events in this list that are older than the feed.
@@ -79,7 +100,11 @@ pub fn scope_of_account_event(kind: &str) -> Option<Scope> {
     if OF_CREDENTIALS.contains(&kind) {
         return Some(Scope::KeysRead);
     }
-    (kind == PLAN_CHANGED).then_some(Scope::UsageRead)
+    (kind == PLAN_CHANGED || is_of_books(kind)).then_some(Scope::UsageRead)
+}
+
+fn is_of_books(kind: &str) -> bool {
+    kind == BOOKS_ENTRY || Kind::NEW.iter().any(|it| it.name() == kind)
 }
 
 /// A webhook as it is stored.
@@ -122,6 +147,9 @@ impl Webhook {
         let is_of_account = |kind: &str| {
             OF_CREDENTIALS.contains(&kind) || [PLAN_CHANGED, FLAG_CHANGED].contains(&kind)
         };
+        if self.events.iter().any(|event| is_of_books(event.as_str())) {
+            return ProtocolRange::BOOKS;
+        }
         if self.events.iter().any(|event| is_of_account(event.as_str())) {
             return ProtocolRange::SITES;
         }

@@ -250,14 +250,16 @@ impl StateMachine {
             Command::DigestMarker | Command::Node(nodes::MetaCommand::DigestMarker) => {
                 self.record_digest(index)
             }
-            Command::Tenant(tenant, command) => {
-                tenants::apply(self, now.time, tenant, command, effects)
-            }
+            Command::Tenant(tenant, command) => tenants::apply(self, now, tenant, command, effects),
             Command::Key(tenant, command) => keys::apply(self, now.time, tenant, command),
             Command::Usage(tenant, command) => usage::apply(self, now, tenant, command, effects),
             Command::Job(tenant, command) => jobs::apply(self, now, tenant, command, effects),
             Command::Limits(tenant, command) => limits::apply(self, now, tenant, command, effects),
-            Command::Plan(plan) => tenants::adopt(self, now.time, &plan),
+            Command::Plan(plan) => tenants::adopt(self, &plan),
+            Command::Terms(terms) => billing::books::adopt(self, *terms),
+            Command::Node(nodes::MetaCommand::SetTerms(terms)) => {
+                self.billing.books.set_terms(*terms)
+            }
             Command::Audit(tenant, command) => audit::apply(self, now, index, tenant, command),
             Command::ReturnQuota { worker, batches } => {
                 limits::return_quota(self, now, worker, &batches)

@@ -129,7 +129,8 @@ impl Decision {
             | Write::Publish(_)
             | Write::Backdate(..)
             | Write::Meter(..)
-            | Write::Deposit(_) => 0,
+            | Write::Deposit(_)
+            | Write::Book(_) => 0,
         });
         Failure::check(
             "bytes of the titles, ids and comments of one call",

@@ -35,6 +35,7 @@ fn view(tenant: u128, ends_ms: Option<u64>) -> KeyView {
         created_at: Time(0),
         updated_at: Time(0),
         trial_ends_at: None,
+        standing: Default::default(),
         version: 1,
         ip_allow: Default::default(),
     };

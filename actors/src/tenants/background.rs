@@ -1,4 +1,4 @@
-//! Repeats work on tenants that requests left undone: invalidations, and the adoption of new versions of plans.
+//! Repeats work on tenants that requests left undone: invalidations, and the adoption of new versions of plans and terms.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +22,8 @@ pub(crate) async fn follow_plans(owned: Arc<OwnedShard>, tenants: Tenants) {
     let mut ticks = raft::ticks::ticks(INTERVAL);
     loop {
         ticks.tick().await;
-        for plan in newer_plans(&owned) {
-            let command = Command::Plan(Box::new(plan));
+        let plans = newer_plans(&owned).into_iter().map(|plan| Command::Plan(Box::new(plan)));
+        for command in owned.newer_terms().map(Command::Terms).into_iter().chain(plans) {
             if let Err(error) = requests::propose(&owned, &tenants, &command, None, None).await {
                 debug!(group = %owned.group.id(), %error, "plan not adopted yet");
             }

@@ -1,7 +1,7 @@
 //! The purchase of a plan, which the billing calls of APFA and `SentinelDF` share.
 
 use axum::http::StatusCode;
-use billing::payments::Order;
+use billing::payments;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE};
 use web::error::Problem;
@@ -28,8 +28,8 @@ pub(crate) async fn buy(
     body: Json<Tier>,
 ) -> Result<(CommittedWrite, api::billing::Payment), Problem> {
     let write = payer.idempotent_write(body.digests);
-    let order = Order::of_plan(app, &body.value.0).await?;
+    let order = payments::order_of_plan(app, &body.value.0).await?;
     let order = order.ok_or_else(|| Problem::invalid("/tier", "is not a plan on offer"))?;
-    let (written, payment) = order.place(app, payer, &write, StatusCode::OK).await?;
-    Ok((written, payment.shown()))
+    let (written, payment) = payments::place(app, order, payer, &write, StatusCode::OK).await?;
+    Ok((written, payments::shown(payment)))
 }

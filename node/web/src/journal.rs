@@ -18,7 +18,7 @@ use serde_json::Value;
 use tracing::warn;
 
 use crate::app::App;
-use crate::error::{Problem, internal};
+use crate::error::{Code, Problem, internal};
 use crate::optimistic::replacing;
 use crate::reads;
 use crate::timers::{AfterRestore, Due, TimerQueue};
@@ -30,8 +30,8 @@ pub(crate) const TIMERS: TimerQueue = TimerQueue {
     step: |due| Box::pin(copy(due)),
 };
 /// Longest delay of a response. A hold must be possible while the location is down.
-const RESPONSE_WAIT: Duration = Duration::from_secs(3);
-const POLL_PAUSE: Duration = Duration::from_millis(50);
+pub const RESPONSE_WAIT: Duration = Duration::from_secs(3);
+pub const POLL_PAUSE: Duration = Duration::from_millis(50);
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// A copied entry counts towards the limit of its tenant for this long.
 const KEPT_MS: u64 = 86_400_000;
@@ -111,6 +111,26 @@ impl App {
         Ok(Some(write))
     }
 
+    /// Writes a change to the location at once, for an owner that keeps track of its unwritten changes itself. Changes
+    /// are repeated in the order of `at`, a shard time, and then of `number`.
+    pub async fn journal_now<J: Journaled>(
+        &self,
+        tenant: TenantId,
+        at: Time,
+        number: u64,
+        change: J,
+    ) -> Result<(), Problem> {
+        let change = Change {
+            kind: J::KIND.to_owned(),
+            value: serde_json::to_value(change).map_err(internal)?,
+        };
+        let content = serde_json::to_vec(&change).map_err(internal)?;
+        self.backups.journal(EntryId { tenant, at, number }, &content).await.map_err(|error| {
+            warn!(kind = change.kind, %error, "change not written to the backup location");
+            Problem::new(Code::NotReady)
+        })
+    }
+
     /// Whether the location has all entries of a tenant.
     #[boxed]
     pub async fn is_journaled(&self, tenant: TenantId) -> Result<bool, Problem> {
@@ -146,7 +166,9 @@ impl App {
         }
     }
 
-    fn has_journal(&self) -> bool {
+    /// Whether changes are written to a backup location.
+    #[must_use]
+    pub fn has_journal(&self) -> bool {
         self.backups.has_place() && self.check_protocol(ProtocolRange::PACKS).is_ok()
     }
 }
@@ -177,7 +199,7 @@ async fn copy(Due { app, group, tenant, id }: Due) -> Result<Duration, Problem> 
 #[must_use]
 pub fn is_newer(EntryId { tenant, at, number }: EntryId, state: &StateMachine) -> bool {
     let last = (state.time, state.records.last_version(tenant, Entry::NAME));
-    state.tenants.get(tenant).is_some() && (at, number) > last
+    (tenant.is_directory() || state.tenants.get(tenant).is_some()) && (at, number) > last
 }
 
 impl Kinds {

@@ -17,8 +17,8 @@ mod feed;
 mod jobs;
 
 pub use accounts::{
-    audit, billing, deliveries, find_audit, find_tenants, key, keys, keys_with_use, limits, tenant,
-    tenants, usage, usage_days,
+    audit, billing, books, deliveries, find_audit, find_tenants, key, keys, keys_with_use, limits,
+    tenant, tenants, usage, usage_days,
 };
 pub use content::{record, records, search};
 pub use feed::{feed, feed_ends, measures};

@@ -15,7 +15,7 @@ use crate::reads;
 
 /// Scheme and host by which the client reaches this node. They are not signed, and only the client gets them back.
 #[derive(Debug)]
-pub struct Origin(String);
+pub struct Origin(pub String);
 
 impl FromRequestParts<App> for Origin {
     type Rejection = Problem;

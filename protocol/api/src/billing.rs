@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::billing::{self, CURRENCY, Status};
+use protocol::billing::{self, Status, payments, terms};
 use protocol::id::InvoiceId;
 use protocol::prices::{self, Counts, Meter};
 use protocol::{TenantId, Time};
@@ -83,36 +83,106 @@ pub struct Invoice {
     /// For a draft, the time of the request.
     #[schema(format = DateTime)]
     pub ends_at: String,
-    /// `draft`, `open` or `paid`.
+    /// `draft`, `open`, `paid` or `void`.
     pub status: String,
     pub lines: Vec<InvoiceLine>,
-    /// The part of the lines that credits pay, in cents.
+    /// The part that credits pay at its closing, in cents.
     pub credit_minor: u64,
-    /// The amount after credits.
+    /// The lines and the tax, less `credit_minor`. It never changes.
     pub total: Money,
     #[schema(format = DateTime)]
     pub paid_at: Option<String>,
+    /// Counts the invoices of the customer without a gap; `null` for a draft.
+    pub number: Option<String>,
+    #[schema(format = DateTime)]
+    pub issued_at: Option<String>,
+    #[schema(format = DateTime)]
+    pub due_at: Option<String>,
+    /// The plan at its closing.
+    pub plan: Option<String>,
+    #[serde(default)]
+    pub seller: Party,
+    #[serde(default)]
+    pub buyer: Party,
+    #[serde(default)]
+    pub subtotal_minor: u64,
+    #[serde(default)]
+    pub tax_percent: f64,
+    #[serde(default)]
+    pub tax_minor: u64,
+    #[serde(default)]
+    pub tax_note: String,
+    #[serde(default)]
+    pub footer: String,
+    /// The money that it has got and kept, also from prepaid credits.
+    #[serde(default)]
+    pub paid_minor: u64,
+    /// The part that the operator's credits have settled.
+    #[serde(default)]
+    pub granted_minor: u64,
+    /// The part that was paid and given back.
+    #[serde(default)]
+    pub refunded_minor: u64,
+    /// The amount that is left to pay now.
+    #[serde(default)]
+    pub due_minor: u64,
+}
+
+/// The seller or the buyer of an invoice. A field that is not known is empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Party {
+    pub name: String,
+    pub address: String,
+    pub tax_id: String,
+    pub email: String,
+}
+
+impl From<terms::Party> for Party {
+    fn from(terms::Party { name, address, tax_id, email }: terms::Party) -> Self {
+        Self { name, address, tax_id, email }
+    }
+}
+
+/// The units of a line that have one price.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct UnitPrice {
+    pub quantity: u64,
+    /// For the base fee, that of a whole month.
+    pub unit_micros: u64,
+    /// The units were priced under an earlier plan, or capped by a budget.
+    pub average: bool,
 }
 
 /// A line of an invoice.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct InvoiceLine {
-    /// A meter, or `base` for the base fee, whose quantity is days.
+    /// A meter, `allowance`, or `base` for the base fee, whose quantity is days.
     pub meter: String,
     /// It counts the included units too.
     pub quantity: u64,
     pub amount_minor: u64,
+    #[serde(default)]
+    pub unit_prices: Vec<UnitPrice>,
 }
 
 impl Invoice {
     /// An invoice of a tenant as the API shows it.
     #[must_use]
     pub fn of(tenant: TenantId, invoice: &billing::Invoice) -> Self {
+        let booked = invoice.booked.as_deref().cloned().unwrap_or_default();
+        let price = |it: &billing::UnitPrice| UnitPrice {
+            quantity: it.quantity,
+            unit_micros: it.unit_micros,
+            average: it.is_average,
+        };
         let line = |&billing::Line { item, quantity, amount_minor }| InvoiceLine {
             meter: item.name().to_owned(),
             quantity,
             amount_minor,
+            unit_prices: booked.rates.iter().filter(|it| it.item == item).map(price).collect(),
         };
         Self {
             id: InvoiceId::of(tenant, invoice.number).to_string(),
@@ -122,7 +192,25 @@ impl Invoice {
             status: invoice.status.name().to_owned(),
             lines: invoice.lines.iter().map(line).collect(),
             credit_minor: invoice.credit_minor,
-            total: Money { amount_minor: invoice.total_minor(), currency: CURRENCY.to_owned() },
+            total: Money {
+                amount_minor: invoice.total_minor(),
+                currency: invoice.currency().to_owned(),
+            },
+            number: invoice.reference(tenant),
+            issued_at: (booked.sequence > 0).then(|| booked.issued_at.to_string()),
+            due_at: booked.due_at.map(|at| at.to_string()),
+            plan: booked.plan,
+            seller: booked.seller.into(),
+            buyer: booked.details.buyer.into(),
+            subtotal_minor: invoice.subtotal_minor(),
+            tax_percent: f64::from(booked.details.tax_rate) / 10_000.0,
+            tax_minor: booked.tax_minor,
+            tax_note: booked.details.tax_note,
+            footer: booked.footer,
+            paid_minor: booked.paid_minor,
+            granted_minor: booked.granted_minor,
+            refunded_minor: booked.refunded_minor,
+            due_minor: invoice.due_minor(),
             paid_at: if let Status::Paid(at) = invoice.status {
                 Some(at.to_string())
             } else {
@@ -199,12 +287,12 @@ pub struct Credits {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Payment {
     pub id: String,
-    /// `pending`, `confirmed`, `failed` or `expired`. Only `confirmed` is final.
+    /// `pending`, `processing`, `confirmed`, `failed` or `expired`. Only `confirmed` is final.
     pub status: String,
     pub amount_minor: u64,
     pub currency: String,
     pub order_id: String,
-    /// The invoice that it pays; without one it becomes a credit.
+    /// The invoice that it pays first. The rest pays other open invoices, and then becomes a credit.
     pub invoice: Option<String>,
     /// The plan that the tenant gets with it.
     pub plan: Option<String>,
@@ -216,6 +304,46 @@ pub struct Payment {
     pub expires_at: String,
     #[schema(format = DateTime)]
     pub confirmed_at: Option<String>,
+    /// `checkout`, `automatic` for a charge of the saved payment method, or `manual`.
+    #[serde(default)]
+    pub source: String,
+    /// The id of its payment intent at Stripe.
+    pub provider_id: Option<String>,
+    /// The provider's code for its failure.
+    pub failure: Option<String>,
+    #[serde(default)]
+    pub refunded_minor: u64,
+    /// `open`, `won` or `lost`.
+    pub dispute: Option<String>,
+    /// The money that a lost dispute has taken back.
+    #[serde(default)]
+    pub lost_minor: u64,
+}
+
+impl Payment {
+    /// A payment as the API shows it at a time.
+    #[must_use]
+    pub fn of(payment: payments::Payment, now: Time) -> Self {
+        Self {
+            status: payment.status_at(now).name().to_owned(),
+            currency: payment.currency().to_owned(),
+            expires_at: payment.expires_at().to_string(),
+            lost_minor: payment.lost_minor(),
+            id: payment.id,
+            amount_minor: payment.order.amount_minor,
+            order_id: payment.order.order_id,
+            invoice: payment.order.invoice,
+            plan: payment.order.plan.map(|plan| plan.to_string()),
+            url: payment.url,
+            created_at: payment.created_at.to_string(),
+            confirmed_at: payment.confirmed_at.map(|at| at.to_string()),
+            source: payment.source.name().to_owned(),
+            provider_id: payment.intent,
+            failure: payment.failure.map(|it| it.code),
+            refunded_minor: payment.refunded_minor,
+            dispute: payment.dispute.map(|it| it.name().to_owned()),
+        }
+    }
 }
 
 /// The response to an event of the payment provider.

@@ -30,22 +30,24 @@ impl<T, A: Default> Carrier<T, A> {
     }
 }
 
-/// Implements the encoding of a struct from its released fields in their order. `[option + added]` names the `Option`
+/// Implements the encoding of a struct from its released fields in their order. `option + added` names an `Option`
 /// and the field that it carries.
 macro_rules! extended {
-    ($type:ty { $($before:ident,)* [$option:ident + $added:ident] $(, $after:ident)* }) => {
+    (@value $value:expr) => { &$value };
+    (@value $option:expr, $added:expr) => { $crate::codec::Carrier::of($option.as_ref(), &$added) };
+    ($type:ty { $($field:ident $(+ $added:ident)?),* }) => {
         impl serde::Serialize for $type {
             fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                let carrier = $crate::codec::Carrier::of(self.$option.as_ref(), &self.$added);
-                serde::Serialize::serialize(&($(&self.$before,)* carrier, $(&self.$after,)*), to)
+                let fields = ($($crate::codec::extended!(@value self.$field $(, self.$added)?),)*);
+                serde::Serialize::serialize(&fields, to)
             }
         }
 
         impl<'de> serde::Deserialize<'de> for $type {
             fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                let ($($before,)* carrier, $($after,)*) = serde::Deserialize::deserialize(from)?;
-                let ($option, $added) = $crate::codec::Carrier::parts(carrier);
-                Ok(Self { $($before,)* $option, $added, $($after,)* })
+                let ($($field,)*) = serde::Deserialize::deserialize(from)?;
+                $($(let ($field, $added) = $crate::codec::Carrier::parts($field);)?)*
+                Ok(Self { $($field, $($added,)?)* })
             }
         }
     };
@@ -65,7 +67,7 @@ mod tests {
         last: bool,
     }
 
-    extended!(Row { first, [end + note], last });
+    extended!(Row { first, end + note, last });
 
     #[test]
     fn a_struct_without_the_added_value_keeps_its_bytes() {

@@ -31,7 +31,7 @@ pub struct Demand {
     pub meter: Option<Meter>,
 }
 
-extended!(Demand { payer, units, price_percent, priority, bytes, [idempotency + meter] });
+extended!(Demand { payer, units, price_percent, priority, bytes, idempotency + meter });
 
 impl Demand {
     /// The demand of a job, without its amounts.

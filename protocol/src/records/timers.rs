@@ -67,6 +67,7 @@ pub enum Queue {
     Ocr,
     Journal,
     Sources,
+    Customers,
 }
 
 impl Queue {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol::billing::terms::Terms;
 use protocol::billing::{
     Amount, Command, Credit, DAY_ROWS_MAX, Figures, Invoice, Item, RowId, Tallied, Tally,
 };
@@ -19,7 +20,9 @@ use super::resident::Table;
 use super::{Direction, StateMachine, tenants};
 
 mod alerts;
+pub(super) mod books;
 mod days;
+mod drafts;
 mod invoices;
 mod orders;
 mod reports;
@@ -45,6 +48,7 @@ pub struct Tables {
     pub(super) wallets: Paged<(TenantId, KeyId), Wallet>,
     /// The terms of the jobs without a final status.
     pub(super) claims: Table<(TenantId, JobId), Claim>,
+    pub(super) books: books::Tables,
 }
 
 /// The state of a tenant's billing.
@@ -106,6 +110,12 @@ impl Tables {
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.began.is_empty()
+    }
+
+    /// `None` in a shard that keeps no books, and in a meta group whose operator has set none.
+    #[must_use]
+    pub fn terms(&self) -> Option<&Terms> {
+        self.books.terms.get(&())
     }
 
     /// The units of a meter in the month of the account.
@@ -207,8 +217,8 @@ pub(super) fn apply(
             Ok(Reply::Done)
         }
         Command::Close => {
-            days::bill_base(machine, tenant);
-            let invoice = invoices::close(machine, tenant, now.time).ok_or(Refusal::NoTenant)?;
+            days::bill_base(machine, tenant, now.time);
+            let invoice = invoices::close(machine, tenant, now).ok_or(Refusal::NoTenant)?;
             Ok(Reply::Invoice(Box::new(invoice)))
         }
         Command::Credit { amount_minor, expires_at, reason } => {

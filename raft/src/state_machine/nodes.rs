@@ -208,6 +208,7 @@ fn change(map: &mut ClusterMap, now: Time, command: Command) -> Outcome {
         Command::Claim(_)
         | Command::Release(_)
         | Command::ReportEvents(_)
+        | Command::SetTerms(_)
         | Command::Operator(_) => {
             unreachable!("handled by the machine")
         }

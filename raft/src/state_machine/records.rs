@@ -159,7 +159,8 @@ impl Tables {
                 | Write::Publish(_)
                 | Write::Backdate(..)
                 | Write::Meter(..)
-                | Write::Deposit(_) => None,
+                | Write::Deposit(_)
+                | Write::Book(_) => None,
             };
         }
         let before =
@@ -224,12 +225,20 @@ pub(super) fn transact(
     transaction: Transaction,
     effects: &mut Vec<Effect>,
 ) -> Outcome {
-    if !(tenant.is_directory() && transaction.fits_directory()) {
+    let is_of_books = matches!(transaction.writes[..], [Write::Book(_)])
+        && machine.billing.books.customers.get(&tenant).is_some();
+    if !(is_of_books || tenant.is_directory() && transaction.fits_directory()) {
         machine.tenants.get(tenant).ok_or(Refusal::NoTenant)?;
     }
     let Transaction { checks, admission, writes } = transaction;
     for (id, check) in &checks {
         machine.records.check(tenant, id, *check)?;
+    }
+    for write in &writes {
+        let Write::Book(booking) = write else { continue };
+        machine.billing.books.check(tenant, booking)?;
+        // The end of a suspension lets jobs go on.
+        effects.push(Effect::Dispatch);
     }
     machine.records.check_holds(tenant, &writes)?;
     machine.records.check_room(tenant, &writes)?;
@@ -269,6 +278,7 @@ pub(super) fn write(
             }
             Write::Backdate(id, to) => machine.records.backdate(tenant, id, to),
             Write::Meter(..) => {}
+            Write::Book(booking) => billing::books::apply(machine, tenant, booking),
             Write::Deposit(deposit) => billing::deposit(machine, tenant, now, deposit),
             Write::Send(message) => machine.outbox.send(tenant, message, now.time),
             Write::Publish(event) => feed::publish(machine, tenant, event),

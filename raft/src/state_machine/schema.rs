@@ -38,7 +38,9 @@ pub(crate) const TIMERS: u8 = 23;
 const OPEN_JOBS: u8 = FIRST_DERIVED;
 const OUTCOMES_BY_AGE: u8 = FIRST_DERIVED + 1;
 const TIMERS_BY_DUE: u8 = FIRST_DERIVED + 2;
-const TABLES: usize = 49;
+const TABLES: usize = 54;
+/// The rows of these tables are the operator's. They outlive their tenant and its key in backups.
+pub(super) const OF_BOOKS: [u8; 5] = [36, 37, 47, 48, 50];
 
 /// All tables with their numbers, which never change. The patterns name every field, so that a new one is an error
 /// until it is listed.
@@ -54,6 +56,7 @@ macro_rules! tables {
             usage: usage::Tables { months, days: usage::days::Days { rows: days, payers, began } },
             billing: billing::Tables {
                 began: billing_began, accounts, months: figures, rows: ledger, invoices, credits, wallets, claims,
+                books: billing::books::Tables { terms, customers, payments, intents, entries: book_entries },
             },
             limits: limits::Tables { ledgers, held_quota, slots, swept: _ },
             audit: audit::Tables { heads, records: newest_audit, pages, starts },
@@ -80,7 +83,8 @@ macro_rules! tables {
             (31, rotation as _), (32, billing_began as _), (33, accounts as _), (34, figures as _), (35, ledger as _),
             (36, invoices as _), (37, credits as _), (38, wallets as _), (39, claims as _),
             (40, feed_began as _), (41, feed_heads as _), (42, feed_pages as _), (43, positions as _), (44, measures as _),
-            (45, recorded_time as _),
+            (45, recorded_time as _), (46, terms as _), (47, customers as _), (48, payments as _), (49, intents as _),
+            (50, book_entries as _),
             (OPEN_JOBS, open as _), (OUTCOMES_BY_AGE, by_age as _), (TIMERS_BY_DUE, by_due as _),
         ]
     }};
@@ -93,6 +97,9 @@ impl StateMachine {
 
     /// The tenant that owns the row with this encoded key.
     pub(crate) fn tenant_of_row(&self, table: u8, key: &[u8]) -> Option<TenantId> {
+        if OF_BOOKS.contains(&table) {
+            return None;
+        }
         self.tables().into_iter().find(|(number, _)| *number == table)?.1.tenant_of(key)
     }
 
@@ -272,6 +279,11 @@ values_without_blobs!(
     Amount,
     Invoice,
     Credit,
+    protocol::billing::terms::Terms,
+    Box<protocol::billing::customers::Customer>,
+    protocol::billing::payments::Payment,
+    protocol::billing::entries::Entry,
+    RecordKey,
     feed::Head,
     Vec<protocol::feed::Entry>,
     forwarding::Position,

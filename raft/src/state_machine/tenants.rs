@@ -1,14 +1,15 @@
 //! Tenants of a shard. Invariant: other tables have rows only for tenants in this one, for the directory,
-//! and for deleted tenants with a purge timer.
+//! and for deleted tenants with a purge timer. The books keep theirs for good.
 
 use protocol::addresses::Addresses;
 use protocol::plans::Plan;
 use protocol::records::timers::{Action, Timer, TimerId};
-use protocol::tenants::{Command, NewTenant, Status, Tenant};
-use protocol::{Effect, Name, Outcome, Refusal, Reply, TenantId, Time};
+use protocol::tenants::{Command, NewTenant, Standing, Status, Tenant};
+use protocol::{CommandTime, Effect, Name, Outcome, Refusal, Reply, TenantId, Time};
 
+use super::billing::books;
 use super::resident::Table;
-use super::{StateMachine, jobs};
+use super::{StateMachine, jobs, schema};
 
 /// The tenants, by id.
 #[derive(Debug, Clone, Default)]
@@ -70,7 +71,7 @@ impl Tables {
     }
 
     /// The newer one of the plan in a command and the adopted version.
-    fn newest(&self, plan: Plan) -> Plan {
+    pub(super) fn newest(&self, plan: Plan) -> Plan {
         match self.plans.get(&plan.name).filter(|adopted| adopted.version > plan.version) {
             Some(adopted) => adopted.clone(),
             None => plan,
@@ -99,31 +100,34 @@ fn create(machine: &mut StateMachine, now: Time, id: TenantId, new: NewTenant) -
         updated_at: now,
         version: 1,
         ip_allow: Addresses::default(),
+        standing: Standing::default(),
     };
     machine.tenants.tenants.insert(id, Box::new(tenant.clone()));
     set_timers(machine, &tenant);
     let key = machine.keys.create(id, now, key)?;
+    books::follow_tenant(machine, id, |_| ());
     Ok(Reply::TenantCreated(Box::new(tenant), Box::new(key)))
 }
 
 pub(super) fn apply(
     machine: &mut StateMachine,
-    now: Time,
+    at: CommandTime,
     id: TenantId,
     command: Command,
     effects: &mut Vec<Effect>,
 ) -> Outcome {
+    let now = at.time;
     let change = match command {
         Command::Create(new) => return create(machine, now, id, *new),
         Command::Bound { version: expected, change } => {
             let tenant = machine.tenants.get(id).ok_or(Refusal::NoTenant)?;
             return match tenant.version {
-                same if same == expected => apply(machine, now, id, *change, effects),
+                same if same == expected => apply(machine, at, id, *change, effects),
                 now => Err(Refusal::VersionMismatch { expected, now }),
             };
         }
         Command::WithAddresses { ip_allow, change } => {
-            let reply = apply(machine, now, id, *change, effects)?;
+            let reply = apply(machine, at, id, *change, effects)?;
             return Ok(set_addresses(machine, reply, ip_allow));
         }
         Command::SetPlan { plan, overrides } => {
@@ -133,6 +137,7 @@ pub(super) fn apply(
         Command::Update { .. } | Command::Suspend | Command::Resume | Command::Delete => command,
     };
     let tenant = machine.tenants.tenants.get_mut(&id).ok_or(Refusal::NoTenant)?;
+    let mut in_books: fn(&mut books::Book<'_>) = |_| ();
     match change {
         Command::Create(_) | Command::Bound { .. } | Command::WithAddresses { .. } => {
             unreachable!("handled above")
@@ -149,27 +154,45 @@ pub(super) fn apply(
         }
         Command::SetPlan { plan, overrides } => {
             // A return to the trial plan does not start a second trial: it ends when the first one did.
-            tenant.trial_ends_at = plan.trial_ends(tenant.created_at);
+            // Nor does a plan with a fee lock out a customer that pays one.
+            let pays = machine.billing.terms().is_some()
+                && tenant.plan_status(now) == Status::Active
+                && [&tenant.plan, &*plan].iter().all(|it| it.pricing.base_minor > 0);
+            tenant.trial_ends_at = plan.trial_ends(tenant.created_at).filter(|_| !pays);
+            // New overrides alone take back no cancellation.
+            if plan.name != tenant.plan.name || overrides.is_none() {
+                in_books = |book| book.reset_subscription();
+            }
             tenant.plan = *plan;
             tenant.overrides = overrides.unwrap_or(tenant.overrides);
         }
         Command::Suspend => tenant.suspended = true,
         Command::Resume => {
             tenant.suspended = false;
+            in_books = |book| book.pardon();
             effects.push(Effect::Dispatch);
         }
         Command::Delete => {
             machine.records.check_no_hold(id)?;
             jobs::remove_open(machine, id);
+            books::take_leave(machine, id, at);
             purge(machine, id);
             return Ok(Reply::TenantDeleted);
         }
     }
-    tenant.updated_at = now;
+    self::change(machine, id, |_| ());
+    books::follow_tenant(machine, id, in_books);
+    machine.tenants.tenants.get(&id).cloned().map(Reply::Tenant).ok_or(Refusal::NoTenant)
+}
+
+/// Makes the next version of a tenant.
+pub(super) fn change(machine: &mut StateMachine, id: TenantId, change: impl FnOnce(&mut Tenant)) {
+    let Some(tenant) = machine.tenants.tenants.get_mut(&id) else { return };
+    change(tenant);
+    tenant.updated_at = machine.time;
     tenant.version += 1;
     let tenant = tenant.clone();
     set_timers(machine, &tenant);
-    Ok(Reply::Tenant(tenant))
 }
 
 /// Gives a list to the tenant that a command has created or changed.
@@ -188,7 +211,11 @@ pub(super) fn purge(machine: &mut StateMachine, tenant: TenantId) {
     // Timers are deleted first, together with their index entries. If some remain, `left` is 0 and the loop deletes no
     // rows on disk.
     left -= machine.timers.cancel_all(tenant, left);
-    for (_, table) in machine.tables_mut() {
+    let keeps_books = machine.billing.terms().is_some();
+    for (number, table) in machine.tables_mut() {
+        if keeps_books && schema::OF_BOOKS.contains(&number) {
+            continue;
+        }
         if table.is_paged() {
             left -= table.remove_tenant(tenant, left);
         } else {
@@ -232,18 +259,21 @@ pub(super) fn set_timers_where(machine: &mut StateMachine, is_selected: impl Fn(
 }
 
 /// Moves the tenants of a plan to its new version. Ignores an older version.
-pub(super) fn adopt(machine: &mut StateMachine, now: Time, plan: &Plan) -> Outcome {
-    let tables = &mut machine.tenants;
-    if plan.version <= tables.adopted(&plan.name) {
+pub(super) fn adopt(machine: &mut StateMachine, plan: &Plan) -> Outcome {
+    if plan.version <= machine.tenants.adopted(&plan.name) {
         return Ok(Reply::Done);
     }
-    tables.plans.insert(plan.name.clone(), plan.clone());
-    let move_on = |tenant: &mut Tenant| {
-        tenant.plan = plan.clone();
-        tenant.updated_at = now;
-        tenant.version += 1;
-    };
-    tables.tenants.change(|tenant| tenant.plan.name == plan.name, |tenant| move_on(tenant));
-    set_timers_where(machine, |tenant| tenant.plan.name == plan.name);
+    let previous = machine.tenants.plans.insert(plan.name.clone(), plan.clone());
+    let are_news = previous.is_none_or(|previous| plan.priced_as(&previous) != *plan);
+    let tenants: Vec<_> =
+        machine.tenants.after(None).filter(|it| it.plan.name == plan.name).cloned().collect();
+    for before in tenants {
+        change(machine, before.id, |tenant| tenant.plan = plan.clone());
+        if books::holds_prices(machine, &before) {
+            books::follow_tenant(machine, before.id, |book| {
+                book.hold_prices(&before.plan, are_news)
+            });
+        }
+    }
     Ok(Reply::Done)
 }

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use billing::payments::Order;
+use billing::payments::{self, Order};
 use billing::provider::Provider;
 use billing::reports;
 use protocol::TenantId;
@@ -122,14 +122,14 @@ async fn charge(app: App, payer: Caller<KEYS_WRITE>, body: Json<Empty>) -> HttpR
     };
     let id = InvoiceId::of(tenant, open.number).to_string();
     let order = Order {
-        amount_minor: Provider::on(&app)?.payable(open.total_minor()),
+        amount_minor: Provider::on(&app)?.payable(&app, open.due_minor()),
         order_id: id.clone(),
         invoice: Some(id),
         plan: None,
     };
     let write = payer.idempotent_write(body.digests);
-    let (written, payment) = order.place(&app, &payer, &write, StatusCode::OK).await?;
-    let payment = payment.shown();
+    let (written, payment) = payments::place(&app, order, &payer, &write, StatusCode::OK).await?;
+    let payment = payments::shown(payment);
     let fields = json!({"charged": false, "reason": "the payment waits at checkout_url", "checkout_url": payment.url,
         "payment_id": payment.id, "amount_dollars": dollars(payment.amount_minor)});
     Ok(written.respond(StatusCode::OK, &fields))

@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use base::clock;
-use billing::payments::{Order, Payment};
+use billing::payments::{self, Order, Payment};
 use billing::webhook::{self, Amount};
 use protocol::Name;
 use serde_json::{Value, json};
@@ -53,7 +53,9 @@ impl FromShape for NewPayment {
         (status = 409, response = ProblemResponse)))]
 async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<NewPayment>) -> HttpResult {
     let write = payer.idempotent_write(body.digests);
-    let (written, payment) = body.value.0.place(&app, &payer, &write, StatusCode::OK).await?;
+    payments::check_currency(&app, "/amount_usd", "USD")?;
+    let (written, payment) =
+        payments::place(&app, body.value.0, &payer, &write, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &shown(payment)))
 }
 
@@ -66,7 +68,7 @@ async fn get(
     caller: Caller<USAGE_READ>,
     path: Result<Segments<(String,)>, Problem>,
 ) -> Result<axum::Json<Value>, Problem> {
-    Ok(axum::Json(shown(Payment::find(&app, caller.tenant, &path?.0.0).await?.0)))
+    Ok(axum::Json(shown(payments::find(&app, caller.tenant, &path?.0.0).await?.0)))
 }
 
 /// `SmartCompute`: the number of payments by status
@@ -77,7 +79,7 @@ async fn summary(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Valu
     let total = all.len();
     let mut counts = BTreeMap::<_, u64>::new();
     for (payment, _) in all {
-        *counts.entry(payment.shown().status).or_default() += 1;
+        *counts.entry(payments::shown(payment).status).or_default() += 1;
     }
     Ok(axum::Json(
         json!({"total_payments": total, "status_breakdown": counts, "webhook_events": null,
@@ -100,7 +102,7 @@ async fn event(
 }
 
 fn shown(payment: Payment) -> Value {
-    let payment = payment.shown();
+    let payment = payments::shown(payment);
     json!({"payment_id": payment.id, "status": payment.status, "currency": payment.currency,
         "amount_usd": payment.amount_minor as f64 / 100.0, "expires_at": payment.expires_at, "url": payment.url,
         "wallet_address": null, "amount_crypto": null, "qr_code_url": null})

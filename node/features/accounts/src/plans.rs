@@ -59,7 +59,7 @@ async fn get(app: App, _: Operator, path: Keyed<Name>, conditions: Conditions) -
     conditions.select(axum::Json(shown(&plan)).into_response(), plan.version)
 }
 
-/// Make or replace a plan; all its tenants use the new version when the response arrives
+/// Make or replace a plan; its tenants have it with the response, but its buyers get new prices after a notice
 #[utoipa::path(put, path = "/v1/plans/{name}", tag = "plans",
     operation_id = "plans_put",
     params(("name" = String, Path, description = "The plan"),
@@ -91,23 +91,9 @@ async fn put(
         return Err(Problem::new(Code::Internal));
     };
     // The plan is committed: owners that were not reached adopt it by themselves.
-    adopt(&app, &plan).await.map_err(|problem| problem.outcome(Outcome::Unknown))?;
+    let adopted = app.propose_to_all_shards(protocol::Command::Plan(plan.clone())).await;
+    adopted.map_err(|problem| problem.outcome(Outcome::Unknown))?;
     Ok(tagged(written.respond(StatusCode::OK, &shown(&plan)), plan.version))
-}
-
-/// Makes the owner of every shard apply the plan to its tenants and invalidate their cached keys. If this breaks
-/// off, the owners adopt the plan by themselves.
-async fn adopt(app: &App, plan: &Plan) -> Result<(), Problem> {
-    let map = app.map()?;
-    let shards: Vec<_> = map.shards().map(|(shard, _)| shard).collect();
-    let adopted = shards.into_iter().map(|shard| {
-        let command = protocol::Command::Plan(Box::new(plan.clone()));
-        app.propose_without_key(shard, command, None)
-    });
-    for adopted in futures::future::join_all(adopted).await {
-        adopted?.written()?;
-    }
-    Ok(())
 }
 
 fn shown(plan: &Plan) -> api::plans::Plan {

@@ -1,4 +1,4 @@
-//! `/v1/credits`: money that pays for later invoices.
+//! `/v1/credits`: money that pays for open and later invoices.
 
 use api::billing::{Credit, Credits};
 use axum::http::StatusCode;
@@ -46,7 +46,7 @@ impl FromShape for Grant {
         let reason =
             object.required("reason", |it| it.about("The tenant sees it").parsed(Name::parse));
         let expires_at = object.optional("expires_at", |at| {
-            at.about("It pays only for periods that end by then").parsed(future)
+            at.about("It pays for usage up to that day").parsed(future)
         });
         let reason = reason?.to_string();
         Some(Self(Command::Credit { amount_minor: amount_minor?, expires_at, reason }))

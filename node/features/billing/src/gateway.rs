@@ -2,39 +2,27 @@
 
 use axum::http::HeaderMap;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use serde::{Deserialize, Serialize};
+use protocol::billing::payments::{Decline, Status};
+use serde::Deserialize;
 use sha2::Sha256;
 use web::error::{Code, Problem};
 
-/// The state of a payment at its provider.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Status {
-    Pending,
-    Confirmed,
-    Failed,
-    Expired,
-}
-
 /// A provider's report about a payment. Its id does not matter, because the payment itself says whether it has counted.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 pub(crate) struct Notice {
     pub(crate) payment_id: String,
     pub(crate) status: Status,
     pub(crate) amount_minor: Option<u64>,
-}
-
-impl Status {
-    /// The name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Pending => "pending",
-            Self::Confirmed => "confirmed",
-            Self::Failed => "failed",
-            Self::Expired => "expired",
-        }
-    }
+    /// The amount counts although another one was asked for.
+    #[serde(default)]
+    pub(crate) any_amount: bool,
+    #[serde(skip)]
+    pub(crate) intent: Option<String>,
+    #[serde(skip)]
+    pub(crate) failure: Option<Decline>,
+    /// An attempt has failed. On a page, the payer can make another.
+    #[serde(skip)]
+    pub(crate) is_attempt: bool,
 }
 
 /// Checks and reads an event of the signed gateway.

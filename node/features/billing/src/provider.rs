@@ -3,11 +3,12 @@
 use base::shares::Pool;
 use config::{Config, PaymentProvider};
 use protocol::Name;
+use protocol::billing::terms::charge_minor_min;
 use protocol::plans::Plan;
 use web::app::App;
 use web::error::{Code, Problem};
 
-use crate::stripe::{self, Stripe};
+use crate::stripe::{Client, Stripe};
 
 /// Calls to Stripe that the requests to a node wait for at a time: of all tenants, and of one.
 const CALLS_MAX: usize = 32;
@@ -70,10 +71,20 @@ impl Provider {
 
     /// The plans that tenants may buy. A plan without a base fee has nothing to pay for.
     pub fn offers(app: &App) -> Result<Vec<Plan>, Problem> {
+        Ok(Self::listed(app)?.into_iter().filter(|plan| plan.pricing.base_minor > 0).collect())
+    }
+
+    /// The client, if the provider of a node is Stripe.
+    pub(crate) fn stripe(app: &App) -> Option<Client<'_>> {
+        Some(Self::on(app).ok()?.stripe.as_ref()?.on(app))
+    }
+
+    /// The plans of `payments.plans`.
+    pub(crate) fn listed(app: &App) -> Result<Vec<Plan>, Problem> {
         let Ok(provider) = Self::on(app) else { return Ok(Vec::new()) };
         let map = app.map()?;
         let plans = provider.plans.iter().filter_map(|name| map.plans.get(name));
-        Ok(plans.filter(|plan| plan.pricing.base_minor > 0).cloned().collect())
+        Ok(plans.cloned().collect())
     }
 
     /// Whether `payments.plans` names a plan.
@@ -83,8 +94,12 @@ impl Provider {
 
     /// The amount that pays a debt. The provider may have a minimum, whose rest becomes a credit.
     #[must_use]
-    pub fn payable(&self, due_minor: u64) -> u64 {
-        due_minor.max(if self.stripe.is_some() { stripe::AMOUNT_MINOR_MIN } else { 1 })
+    pub fn payable(&self, app: &App, due_minor: u64) -> u64 {
+        due_minor.max(if self.stripe.is_some() {
+            charge_minor_min(&app.system.router.terms().currency)
+        } else {
+            1
+        })
     }
 
     /// The page to which Stripe sends a person after the payment.

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use protocol::TenantId;
+use protocol::billing::books::{self, Listed, Listing, Value};
 use protocol::billing::{Amount, Command, Figures, Invoice, Query, Report, RowId};
 use protocol::id::InvoiceId;
 use protocol::versions::ProtocolRange;
@@ -52,6 +53,41 @@ pub async fn invoices(app: &App, tenant: TenantId, query: Query) -> Result<Vec<I
     Ok(invoices)
 }
 
+/// An invoice by its id, or by the number that people see.
+#[boxed]
+pub(crate) async fn named_invoice(
+    app: &App,
+    tenant: TenantId,
+    name: &str,
+) -> Result<Invoice, Problem> {
+    if !name.contains('-') {
+        return Ok(invoice(app, tenant, Query::Invoice(number_of(tenant, name)?)).await?.0);
+    }
+    app.check_protocol(ProtocolRange::BOOKS)?;
+    let mut listing = Listing {
+        of: Listed::Invoices(None),
+        customer: Some(tenant),
+        since: None,
+        before: None,
+        after: None,
+        limit: u32::MAX,
+    };
+    loop {
+        let query = Query::Books(books::Query::List(listing.clone()));
+        let Report::Books(books::Report::Page(page)) = report(app, tenant, query).await? else {
+            return Err(internal(()));
+        };
+        for row in page.rows {
+            if let Value::Invoice { invoice, .. } = row.value
+                && invoice.reference(tenant).is_some_and(|it| it.eq_ignore_ascii_case(name))
+            {
+                return Ok(invoice);
+            }
+        }
+        listing.after = Some(page.next.ok_or_else(Problem::not_found)?);
+    }
+}
+
 /// The number of a tenant's invoice; 404 for any other text.
 pub(crate) fn number_of(tenant: TenantId, id: &str) -> Result<u64, Problem> {
     InvoiceId::parse(id).ok().and_then(|id| id.number(tenant)).ok_or_else(Problem::not_found)
@@ -66,5 +102,8 @@ pub(crate) async fn create(
 ) -> Result<CommittedWrite, Problem> {
     app.check_protocol(ProtocolRange::BILLING)?;
     let command = protocol::Command::Billing(tenant, command);
-    app.propose(tenant, command, write, None, StatusCode::CREATED).await?.written()
+    let written =
+        app.propose(tenant, command, write, None, StatusCode::CREATED).await?.written()?;
+    crate::booking::await_journal(app, tenant).await;
+    Ok(written)
 }

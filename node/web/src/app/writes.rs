@@ -105,6 +105,18 @@ impl App {
         Proposed::of(self.request_group(group, request).await?)
     }
 
+    /// Makes the owner of every shard apply a command that does no harm twice.
+    #[boxed]
+    pub async fn propose_to_all_shards(&self, command: Command) -> Result<(), Problem> {
+        let shards: Vec<_> = self.map()?.shards().map(|(shard, _)| shard).collect();
+        let proposals =
+            shards.into_iter().map(|shard| self.propose_without_key(shard, command.clone(), None));
+        for proposed in futures::future::join_all(proposals).await {
+            proposed?.written()?;
+        }
+        Ok(())
+    }
+
     /// Asks the owner of a tenant to decide a change of documents and to propose it.
     #[boxed]
     pub async fn propose_change(

@@ -139,6 +139,23 @@ pub fn billing(tenant: TenantId, query: billing::Query) -> OwnerRead<billing::Re
     }
 }
 
+/// A read of the books of a shard. `customer` matters only to a query about one.
+pub fn books(
+    shard: GroupId,
+    customer: TenantId,
+    query: billing::books::Query,
+) -> OwnerRead<billing::books::Report> {
+    OwnerRead {
+        shard: Shard::Numbered(shard),
+        request: OwnerRequest::Billing(customer, billing::Query::Books(query)),
+        value: |response| {
+            let OwnerResponse::Billing(report) = response else { return None };
+            let billing::Report::Books(report) = *report else { return None };
+            Some(report)
+        },
+    }
+}
+
 /// A page of audit records, and the end of their chain.
 pub fn audit(query: RecordQuery) -> OwnerRead<audit::Page> {
     OwnerRead {

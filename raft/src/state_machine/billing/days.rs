@@ -3,10 +3,11 @@
 use protocol::billing::{Amount, Item, RowId};
 use protocol::prices::{CENT_MICROS, Meter, Rounding, Unit};
 use protocol::records::timers::{Action, Timer, TimerId};
-use protocol::tenants::Tenant;
+use protocol::tenants::{Status, Tenant};
 use protocol::{CommandTime, TenantId, Time};
 
-use super::{Account, Period, invoices, orders};
+use super::books::Book;
+use super::{Account, Period, Tables, invoices, orders};
 use crate::state_machine::{StateMachine, stored_bytes};
 
 const MIB: u64 = 1 << 20;
@@ -54,50 +55,105 @@ fn end_day(machine: &mut StateMachine, tenant: TenantId, day: u64, now: CommandT
     let end = Time(Time::of_day(day + 1).0.saturating_add_signed(-offset_ms)).min(now.time);
     let last_moment =
         CommandTime { time: Time(Time::of_day(day + 1).0 - 1), ..CommandTime::default() };
-    bill_base(machine, tenant);
-    let mib = machine.stored.content(tenant).div_ceil(MIB);
-    orders::take_storage(machine, tenant, last_moment, mib);
+    let evening = Time(end.0.saturating_sub(1));
+    bill_base(machine, tenant, evening);
+    let is_out = |it: &Tenant| it.standing.is_unpaid || it.plan_status(evening) == Status::Expired;
+    if machine.billing.terms().is_none() || !machine.tenants.get(tenant).is_some_and(is_out) {
+        let mib = machine.stored.content(tenant).div_ceil(MIB);
+        orders::take_storage(machine, tenant, last_moment, mib);
+    }
     let month = Time::of_day(day + 1).month();
     let is_last = month != last_moment.month();
     if is_last {
         super::alert(machine, tenant, last_moment);
+        if let Some((id, amount)) =
+            machine.tenants.get(tenant).and_then(|it| machine.billing.allowance(it))
+        {
+            machine.billing.enter(tenant, id, amount);
+        }
     }
     let Some(account) = machine.billing.accounts.get(&tenant) else { return };
     let number = account.period.number;
     if is_last && !account.period.sums.is_empty() {
-        invoices::close(machine, tenant, end);
+        invoices::close(machine, tenant, CommandTime { time: end, ..now });
     }
     let Some(account) = machine.billing.accounts.get_mut(&tenant) else { return };
     account.day = day + 1;
     account.is_day_billed = false;
     if is_last {
         account.period = Period::new(number + 1, month, end.max(account.period.starts_at));
+        let subscription = machine.billing.books.customers.get(&tenant).map(|it| &it.subscription);
+        if subscription.is_some_and(|it| it.next.is_some() || it.new_prices_from.is_some()) {
+            Book::change(machine, tenant, |book| book.begin_month(month, end));
+        }
     }
 }
 
 /// Bills the base fee of the account's day under the plan of this moment, unless an invoice has it already.
-pub(super) fn bill_base(machine: &mut StateMachine, tenant: TenantId) {
+pub(super) fn bill_base(machine: &mut StateMachine, tenant: TenantId, at: Time) {
+    let tables = &mut machine.billing;
     let Some(row) = machine.tenants.get(tenant) else { return };
-    let Some(account) = machine.billing.accounts.get_mut(&tenant) else { return };
-    if account.is_day_billed {
-        return;
+    let Some(account) = tables.accounts.get(&tenant).filter(|it| !it.is_day_billed) else { return };
+    if let Some((id, amount)) = tables.base_of_day(row, account, at) {
+        tables.enter(tenant, id, amount);
     }
-    let base = base_of_day(row, account);
+    let Some(account) = tables.accounts.get_mut(&tenant) else { return };
     account.is_day_billed = true;
     account.period.days += 1;
-    if let Some((id, amount)) = base {
-        machine.billing.enter(tenant, id, amount);
+}
+
+impl Tables {
+    /// The row for the base fee that the day of an account still has to pay.
+    pub(super) fn base_of_day(
+        &self,
+        tenant: &Tenant,
+        account: &Account,
+        at: Time,
+    ) -> Option<(RowId, Amount)> {
+        let is_free = match self.terms() {
+            Some(_) => tenant.standing.is_unpaid || tenant.plan_status(at) != Status::Active,
+            // Earlier releases bill the days of a trial.
+            None => tenant.trial_ends_at.is_some_and(|end| end.day() < account.day),
+        };
+        account
+            .fee(Item::Base, tenant.plan.pricing.base_minor)
+            .filter(|_| !is_free && !account.is_day_billed)
+    }
+
+    /// A tenant that leaves a plan in the month in which it has bought it pays for the share of the included units
+    /// that it has used, if that exceeds its share of the days. This row has the difference.
+    pub(super) fn allowance(&self, tenant: &Tenant) -> Option<(RowId, Amount)> {
+        let account = self.accounts.get(&tenant.id)?;
+        let subscription = &self.books.customers.get(&tenant.id)?.subscription;
+        let days = account.period.month.days();
+        let purchase = subscription
+            .purchase
+            .as_ref()
+            .filter(|it| subscription.next.is_some() && days.contains(&it.day))?;
+        let fee = u128::from(tenant.plan.pricing.base_minor);
+        let share = |part: u64, whole: u64| {
+            (fee * u128::from(part.min(whole)) + u128::from(whole / 2)).checked_div(whole.into())
+        };
+        let by_units = tenant.plan.pricing.prices.iter().filter_map(|(meter, price)| {
+            let before = purchase.used.get(meter).copied().unwrap_or(0);
+            share(
+                self.used(tenant.id, *meter).min(price.included).saturating_sub(before),
+                price.included,
+            )
+        });
+        let by_days = share(days.end - purchase.day, days.end - days.start)?;
+        account.fee(Item::Allowance, by_units.max()?.saturating_sub(by_days) as u64)
     }
 }
 
-/// The row for the base fee that the day of an account still has to pay. Days after a trial are free.
-pub(super) fn base_of_day(tenant: &Tenant, account: &Account) -> Option<(RowId, Amount)> {
-    let base_minor = tenant.plan.pricing.base_minor;
-    let is_over = tenant.trial_ends_at.is_some_and(|end| end.day() < account.day);
-    if base_minor == 0 || is_over || account.is_day_billed {
-        return None;
+impl Account {
+    fn fee(&self, item: Item, minor: u64) -> Option<(RowId, Amount)> {
+        let id = RowId {
+            item,
+            day: self.day as u32,
+            is_billed: true,
+            ..RowId::first_of(self.period.number)
+        };
+        (minor > 0).then_some((id, Amount { quantity: 1, cached: 0, micros: minor * CENT_MICROS }))
     }
-    let first = RowId::first_of(account.period.number);
-    let id = RowId { item: Item::Base, day: account.day as u32, is_billed: true, ..first };
-    Some((id, Amount { quantity: 1, cached: 0, micros: base_minor * CENT_MICROS }))
 }

@@ -1,8 +1,9 @@
-//! Closes periods with invoices, and pays these with credits and deposits.
+//! Closes periods with invoices, and pays these with credits and deposits. A shard that keeps books leaves the
+//! paying to them; the rules here are those that it shares with earlier releases until then.
 
 use std::borrow::Cow;
 
-use protocol::billing::{CREDITS_MAX, CURRENCY, Credit, Invoice, Status};
+use protocol::billing::{CREDITS_MAX, Credit, Invoice, Status};
 use protocol::command::LimitedItem;
 use protocol::id::InvoiceId;
 use protocol::outbox::Event;
@@ -11,6 +12,8 @@ use protocol::webhooks::{INVOICE_CREATED, INVOICE_PAID};
 use protocol::{CommandTime, Outcome, Refusal, Reply, TenantId, Time};
 use serde::Serialize;
 
+use super::books::Book;
+use super::drafts::Draft;
 use super::{Period, Tables};
 use crate::state_machine::{Direction, StateMachine, feed};
 
@@ -25,6 +28,7 @@ impl Period {
             status: Status::Draft,
             lines: self.rounding.lines(self.month, self.sums.clone()),
             credit_minor: 0,
+            booked: None,
         }
     }
 }
@@ -36,19 +40,11 @@ impl Tables {
         all.map(|(_, credit)| credit)
     }
 
-    /// The amounts that credits pay of an invoice, by their numbers. The credit that expires first is used first.
-    pub(super) fn credits_for(&self, tenant: TenantId, invoice: &Invoice) -> Vec<(u64, u64)> {
-        let at = invoice.ends_at;
-        let usable = self.credits_of(tenant).filter(|credit| credit.available_minor(at) > 0);
-        let mut usable: Vec<_> = usable.collect();
-        usable.sort_by_key(|credit| (credit.expires_at.unwrap_or(Time(u64::MAX)), credit.number));
-        let mut due = invoice.subtotal_minor();
-        let taken = usable.iter().map_while(|credit| {
-            let part = due.min(credit.remaining_minor);
-            due -= part;
-            (part > 0).then_some((credit.number, part))
-        });
-        taken.collect()
+    /// All invoices of a tenant, oldest first.
+    pub(super) fn invoices_of(&self, tenant: TenantId) -> impl Iterator<Item = Cow<'_, Invoice>> {
+        self.invoices
+            .range((tenant, 0)..=(tenant, u64::MAX), Direction::Ascending)
+            .map(|(_, invoice)| invoice)
     }
 
     fn add_credit(&mut self, tenant: TenantId, credit: Credit) -> Option<Credit> {
@@ -61,18 +57,27 @@ impl Tables {
 }
 
 /// Ends the running period with an invoice, and begins the next one in the same month.
-pub(super) fn close(machine: &mut StateMachine, tenant: TenantId, at: Time) -> Option<Invoice> {
+pub(super) fn close(
+    machine: &mut StateMachine,
+    tenant: TenantId,
+    at: CommandTime,
+) -> Option<Invoice> {
     let tables = &mut machine.billing;
-    let period = &mut tables.accounts.get_mut(&tenant)?.period;
-    let mut invoice = period.draft(at);
-    *period = Period::new(period.number + 1, period.month, invoice.ends_at);
-    for (number, part) in tables.credits_for(tenant, &invoice) {
+    let period = &tables.accounts.get(&tenant)?.period;
+    let Draft { mut invoice, credits } =
+        tables.draft(machine.tenants.get(tenant)?, period, &[], at);
+    tables.accounts.get_mut(&tenant)?.period =
+        Period::new(invoice.number + 1, invoice.month, invoice.ends_at);
+    tables.months.row((tenant, invoice.month)).figures.invoiced_minor += invoice.subtotal_minor();
+    if tables.terms().is_some() {
+        return Book::change(machine, tenant, |book| book.issue(invoice, &credits));
+    }
+    for (number, part) in credits {
         tables.credits.get_mut(&(tenant, number))?.remaining_minor -= part;
-        invoice.credit_minor += part;
     }
     let is_paid = invoice.total_minor() == 0;
     invoice.status = if is_paid { Status::Paid(machine.time) } else { Status::Open };
-    tables.months.row((tenant, invoice.month)).figures.invoiced_minor += invoice.subtotal_minor();
+
     tables.invoices.insert((tenant, invoice.number), invoice.clone());
     announce(machine, tenant, INVOICE_CREATED, &invoice);
     if is_paid {
@@ -94,7 +99,9 @@ pub(super) fn grant(
         return Err(Refusal::TooMany { what: LimitedItem::Credits, got, limit: CREDITS_MAX });
     }
     let credit = Credit { expires_at, ..credit(amount_minor, reason, machine.time) };
-    let credit = machine.billing.add_credit(tenant, credit).ok_or(Refusal::NoTenant)?;
+    let booked = Book::change(machine, tenant, |book| book.grant(credit.clone()));
+    let credit =
+        booked.or_else(|| machine.billing.add_credit(tenant, credit)).ok_or(Refusal::NoTenant)?;
     Ok(Reply::Credit(Box::new(credit)))
 }
 
@@ -103,9 +110,13 @@ pub(in crate::state_machine) fn deposit(
     machine: &mut StateMachine,
     tenant: TenantId,
     now: CommandTime,
-    Deposit { mut amount_minor, invoice, reason }: Deposit,
+    deposit: Deposit,
 ) {
     super::ensure_account(machine, tenant, now);
+    if Book::change(machine, tenant, |book| book.deposit(&deposit)).is_some() {
+        return;
+    }
+    let Deposit { mut amount_minor, invoice, reason } = deposit;
     let now = machine.time;
     let tables = &mut machine.billing;
     let Some(account) = tables.accounts.get(&tenant) else { return };
@@ -124,14 +135,14 @@ pub(in crate::state_machine) fn deposit(
     }
 }
 
-fn credit(amount_minor: u64, reason: String, created_at: Time) -> Credit {
+pub(super) fn credit(amount_minor: u64, reason: String, created_at: Time) -> Credit {
     let remaining_minor = amount_minor;
     Credit { number: 0, amount_minor, remaining_minor, reason, created_at, expires_at: None }
 }
 
 /// The data of the events of an invoice. Replicas must write it alike, so its fields never change.
 #[derive(Serialize)]
-struct Announced {
+pub(super) struct Announced {
     id: String,
     period: String,
     status: &'static str,
@@ -141,17 +152,25 @@ struct Announced {
 #[derive(Serialize)]
 struct Total {
     amount_minor: u64,
-    currency: &'static str,
+    currency: String,
+}
+
+impl Announced {
+    pub(super) fn of(tenant: TenantId, invoice: &Invoice) -> Self {
+        Self {
+            id: InvoiceId::of(tenant, invoice.number).to_string(),
+            period: invoice.month.to_string(),
+            status: invoice.status.name(),
+            total: Total {
+                amount_minor: invoice.total_minor(),
+                currency: invoice.currency().to_owned(),
+            },
+        }
+    }
 }
 
 fn announce(machine: &mut StateMachine, tenant: TenantId, kind: &str, invoice: &Invoice) {
-    let data = Announced {
-        id: InvoiceId::of(tenant, invoice.number).to_string(),
-        period: invoice.month.to_string(),
-        status: invoice.status.name(),
-        total: Total { amount_minor: invoice.total_minor(), currency: CURRENCY },
-    };
-    if let Ok(event) = Event::new(kind, &data) {
+    if let Ok(event) = Event::new(kind, &Announced::of(tenant, invoice)) {
         feed::publish(machine, tenant, event);
     }
 }

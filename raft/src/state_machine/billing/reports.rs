@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use protocol::billing::{Amount, Figures, Invoice, Item, Query, Report, RowId};
 use protocol::plans::Plan;
-use protocol::prices::{CENT_MICROS, Counts, Meter};
+use protocol::prices::{CENT_MICROS, Meter};
 use protocol::tenants::Tenant;
 use protocol::{CommandTime, TenantId, Time};
 
-use super::{Account, Period, Tables, days};
+use super::{Account, Period, Tables};
 use crate::state_machine::{Direction, StateMachine, usage};
 
 /// Most credits in a report.
@@ -44,6 +44,15 @@ impl StateMachine {
         query: &Query,
         now: CommandTime,
     ) -> Option<Report> {
+        if let Query::Books(query) = query {
+            return self.books_report(tenant, query, now).map(Report::Books);
+        }
+        // A closed invoice outlives its tenant.
+        if let Query::Invoice(number) = query
+            && let Some(invoice) = self.billing.invoices.get(&(tenant, *number))
+        {
+            return Some(Report::Invoice(invoice.into_owned(), Vec::new()));
+        }
         self.billing.report(self.tenants.get(tenant)?, &self.usage, query, now)
     }
 }
@@ -72,19 +81,30 @@ impl Tables {
             Query::Totals => {
                 Report::Figures(Figures { meters: account.totals.clone(), ..Figures::default() })
             }
-            Query::Upcoming(plan) => {
-                let other = plan.as_deref().map(|plan| self.rated(id, account, plan));
-                let period = other.unwrap_or_else(|| running(tenant, account));
-                Report::Invoice(self.draft(id, &period, now.time), Vec::new())
+            Query::Books(_) => return None,
+            Query::Upcoming(None) => Report::Invoice(
+                self.invoice(tenant, account, account.period.number, now)?,
+                Vec::new(),
+            ),
+            Query::Upcoming(Some(plan)) => {
+                let mut invoice =
+                    self.draft(tenant, &self.rated(id, account, plan), &[], now).invoice;
+                if let Some(booked) = &mut invoice.booked {
+                    booked.plan = Some(plan.name.to_string());
+                    booked.rates.clear();
+                }
+                Report::Invoice(invoice, Vec::new())
             }
             Query::Invoice(number) => {
-                Report::Invoice(self.invoice(tenant, account, *number, now.time)?, Vec::new())
+                Report::Invoice(self.invoice(tenant, account, *number, now)?, Vec::new())
             }
             Query::Explained(number) => {
-                let invoice = self.invoice(tenant, account, *number, now.time)?;
-                let today =
-                    days::base_of_day(tenant, account).filter(|(row, _)| row.period == *number);
-                Report::Invoice(invoice, self.rows_of(id, *number).chain(today).collect())
+                let invoice = self.invoice(tenant, account, *number, now)?;
+                let fees = self
+                    .unentered(tenant, account, now.time)
+                    .into_iter()
+                    .filter(|(row, _)| row.period == *number);
+                Report::Invoice(invoice, self.rows_of(id, *number).chain(fees).collect())
             }
             Query::Invoices { after, limit, ascending } => {
                 let direction = Direction::of(*ascending);
@@ -98,7 +118,7 @@ impl Tables {
                 let stored = self.rows.range(keys, Direction::Ascending).take(*limit as usize);
                 let mut rows: BTreeMap<_, _> =
                     stored.map(|((_, row), amount)| (row, *amount)).collect();
-                let today = days::base_of_day(tenant, account);
+                let today = self.base_of_day(tenant, account, now.time);
                 if let Some((row, amount)) = today.filter(|(row, _)| Some(*row) > *after) {
                     rows.entry(row).or_default().add(amount);
                 }
@@ -119,41 +139,47 @@ impl Tables {
         tenant: &Tenant,
         account: &Account,
         number: u64,
-        now: Time,
+        now: CommandTime,
     ) -> Option<Invoice> {
         if number == account.period.number {
-            return Some(self.draft(tenant.id, &running(tenant, account), now));
+            return Some(
+                self.draft(
+                    tenant,
+                    &account.period,
+                    &self.unentered(tenant, account, now.time),
+                    now,
+                )
+                .invoice,
+            );
         }
         self.invoices.get(&(tenant.id, number)).map(std::borrow::Cow::into_owned)
     }
 
-    fn draft(&self, tenant: TenantId, period: &Period, now: Time) -> Invoice {
-        let invoice = period.draft(now);
-        let credit_minor = self.credits_for(tenant, &invoice).iter().map(|(_, part)| part).sum();
-        Invoice { credit_minor, ..invoice }
+    /// The fees that the running period will get.
+    fn unentered(&self, tenant: &Tenant, account: &Account, now: Time) -> Vec<(RowId, Amount)> {
+        self.base_of_day(tenant, account, now).into_iter().chain(self.allowance(tenant)).collect()
     }
 
-    fn rows_of(&self, tenant: TenantId, period: u64) -> impl Iterator<Item = (RowId, Amount)> {
+    pub(super) fn rows_of(
+        &self,
+        tenant: TenantId,
+        period: u64,
+    ) -> impl Iterator<Item = (RowId, Amount)> {
         let keys = (tenant, RowId::first_of(period))..(tenant, RowId::first_of(period + 1));
         self.rows.range(keys, Direction::Ascending).map(|((_, id), amount)| (id, *amount))
     }
 
     /// The running period at the prices of a plan, day by day. Earlier periods of the month have taken the first tiers.
     fn rated(&self, tenant: TenantId, account: &Account, plan: &Plan) -> Period {
-        let rows = self.rows_of(tenant, account.period.number);
-        let rows: Vec<_> = rows.filter_map(|(id, amount)| Some((id.unit?, amount))).collect();
-        let mut used = Counts::new();
-        for (unit, amount) in &rows {
-            *used.entry(unit.meter).or_insert_with(|| self.used(tenant, unit.meter)) -=
-                amount.quantity;
-        }
+        let rows = self.rows_of(tenant, account.period.number).collect();
+        let mut used = self.used_before(tenant, &rows);
         let mut sums = BTreeMap::<Item, Amount>::new();
         let days = account.period.days + u64::from(!account.is_day_billed);
         let base_micros = days * plan.pricing.base_minor * CENT_MICROS;
         if base_micros > 0 {
             sums.insert(Item::Base, Amount { quantity: days, cached: 0, micros: base_micros });
         }
-        for (unit, amount) in rows {
+        for (unit, amount) in rows.into_iter().filter_map(|(id, amount)| Some((id.unit?, amount))) {
             let rate = plan.rate(unit);
             let before = used.entry(unit.meter).or_default();
             let micros = rate.cost(*before, amount.quantity, amount.cached);
@@ -174,15 +200,6 @@ impl Tables {
         credits.truncate(CREDITS_MAX);
         Report::Credits { balance_minor, credits, has_more, at }
     }
-}
-
-/// The running period with the base fee of today.
-fn running(tenant: &Tenant, account: &Account) -> Period {
-    let mut period = account.period.clone();
-    if let Some((id, amount)) = days::base_of_day(tenant, account) {
-        period.sums.entry(id.item).or_default().add(amount);
-    }
-    period
 }
 
 fn add(sum: &mut Figures, month: &Figures) {

@@ -63,7 +63,7 @@ async fn send_events(app: &App, stripe: &Stripe, export: &mut Export) -> Duratio
             value: event.value,
             at: event.at,
         };
-        match stripe.meter(&app.system.outbound, call).await {
+        match stripe.on(app).meter(call).await {
             Ok(()) => *export.sent.entry(event.meter).or_default() += event.value,
             Err(failure) => {
                 export.error = Some(format!("{}: {failure}", event.meter));
