@@ -155,6 +155,12 @@ pub struct NewTenant {
 pub struct Deleted {
     pub id: String,
     pub deleted: bool,
+    /// The sum of its open invoices, which stay in the books. Absent if it is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_minor: Option<u64>,
+    /// The money that it has paid and not used. Absent if it is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prepaid_minor: Option<u64>,
 }
 
 /// State of one limit.

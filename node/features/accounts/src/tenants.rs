@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
+use protocol::billing::books;
 use protocol::erasure::TenantDeletion;
 use protocol::operators::Right;
 use protocol::plans::{LIMITS, Limits, Override, Overrides};
@@ -298,7 +299,13 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
     let written = result.and_then(Proposed::written).map_err(Problem::needs_audit)?;
     app.journal_deletion(tenant).await;
     let repeated = written.replayed.is_some();
-    let body = api::tenants::Deleted { id: tenant.to_string(), deleted: true };
+    let balance = balance(&app, tenant).await.unwrap_or_default();
+    let body = api::tenants::Deleted {
+        id: tenant.to_string(),
+        deleted: true,
+        open_minor: Some(balance.sums.open_minor).filter(|&minor| minor > 0),
+        prepaid_minor: Some(balance.prepaid_minor).filter(|&minor| minor > 0),
+    };
     let mut response = written.respond(StatusCode::OK, &body);
     // The tenant's audit is deleted with the tenant. So the first request writes its record before the response.
     if let Some(auditor) = app.http_state.auditor.as_ref().filter(|_| !repeated) {
@@ -311,6 +318,15 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
         response.extensions_mut().remove::<NotInLog>();
     }
     Ok(response)
+}
+
+/// `None` also if the books cannot be read, because that must not fail a deletion that has happened.
+async fn balance(app: &App, tenant: TenantId) -> Option<books::Balance> {
+    app.check_protocol(ProtocolRange::BOOKS).ok()?;
+    let shard = app.map().ok()?.shard_of(tenant);
+    let report = app.fetch(reads::books(shard, tenant, books::Query::Statement)).await.ok()?;
+    let books::Report::Statement(statement) = report.value else { return None };
+    Some(statement.balance)
 }
 
 async fn announce_deletion(app: &App, tenant: TenantId) -> Result<(), Problem> {
