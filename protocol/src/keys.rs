@@ -373,6 +373,13 @@ pub enum Command {
         /// Scopes of the caller. The new key cannot have more.
         within: Scopes,
     },
+    /// Sets or lifts the budget of a key, and of the keys that share it. It needs protocol version 17.
+    SetBudget {
+        key: KeyId,
+        cents: Option<u64>,
+        /// Scopes of the caller. The key cannot have more.
+        within: Scopes,
+    },
 }
 
 #[cfg(test)]

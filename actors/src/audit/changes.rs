@@ -98,6 +98,17 @@ fn of_key(
         keys::Command::Create(ref new) => {
             return Vec::from_iter(created(key_rights(new.scopes, new.expires_at)));
         }
+        keys::Command::SetBudget { key, cents, .. } => {
+            let rights =
+                |cents: Option<u64>| Some(Vec::from_iter(cents.map(|it| format!("budget:{it}"))));
+            let old = view.keys.get(tenant, key).and_then(|old| old.overrides.budget);
+            let before = rights(old.map(|budget| budget.cents));
+            return Vec::from_iter(Detail::of_change(
+                format!("key:{}", key.0),
+                before,
+                rights(cents),
+            ));
+        }
         keys::Command::Revoke(id) => (id, None),
         keys::Command::Rotate { key, overlap_ms, .. } => (key, Some(overlap_ms)),
     };

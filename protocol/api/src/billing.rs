@@ -42,7 +42,7 @@ pub struct Price {
 pub struct Tier {
     /// The last unit of the tier, counted from the first one that is not included.
     pub up_to: Option<u64>,
-    /// Millionths of a US dollar.
+    /// 10,000 are a cent, or the smallest unit of another currency.
     pub unit_micros: u64,
 }
 
@@ -231,7 +231,7 @@ pub struct MeterDay {
     /// `null` if the list is not divided by keys, and for usage that belongs to no single key.
     pub key_id: Option<u32>,
     pub quantity: u64,
-    /// Millionths of a US dollar.
+    /// 10,000 are a cent, or the smallest unit of another currency.
     pub amount_micros: u64,
 }
 

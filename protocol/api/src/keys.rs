@@ -75,3 +75,11 @@ pub struct KeyUsage {
     /// Remaining units of the month. The client expects an integer, so this is [`UNLIMITED`] if there is no limit.
     pub quota_remaining: u64,
 }
+
+/// Response of `PUT /v1/keys/{id}/budget`.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct KeyBudget {
+    pub key_id: u32,
+    /// The cents that the key may spend in a calendar month; `null` if it has no budget.
+    pub budget: Option<u64>,
+}

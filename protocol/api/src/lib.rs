@@ -13,6 +13,7 @@ pub mod blocks;
 pub mod books;
 pub mod cluster;
 pub mod collections;
+pub mod csv;
 pub mod customers;
 pub mod datasets;
 pub mod documents;
@@ -86,9 +87,16 @@ pub struct Money {
 }
 
 impl Money {
-    /// Converts millionths of a US dollar, rounded up to whole cents.
+    /// Rounds up to the smallest unit of the currency.
     #[must_use]
-    pub fn usd_of_micros(micros: u64) -> Self {
-        Self { amount_minor: micros.div_ceil(10_000), currency: "USD".to_owned() }
+    pub fn of_micros(micros: u64, currency: &str) -> Self {
+        Self { amount_minor: micros.div_ceil(10_000), currency: currency.to_owned() }
     }
+}
+
+/// An amount in dollars, euros or yen. The smallest unit of every currency has 10,000 micros.
+#[must_use]
+pub fn whole_units(micros: u64, currency: &str) -> f64 {
+    let minor_units = 10_u64.pow(protocol::billing::terms::decimals(currency));
+    micros as f64 / (protocol::prices::CENT_MICROS * minor_units) as f64
 }

@@ -179,6 +179,9 @@ pub struct LimitState {
 /// Response of `GET /v1/me`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Me {
+    /// The currency of all amounts in the cluster.
+    #[serde(default)]
+    pub currency: String,
     pub tenant: Tenant,
     pub key: MyKey,
     /// The scopes of the key. They and the plan are repeated here, because most callers need only these two.

@@ -7,7 +7,7 @@ use protocol::usage::{By, DayRow, DaysReport, Period, Report};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::Money;
+use crate::{Money, whole_units};
 
 /// Response of `GET /v1/usage`.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -26,7 +26,7 @@ pub struct Usage {
     /// The same as `total_calls`.
     #[serde(default)]
     pub total_scans: u64,
-    /// The cost in US dollars, not rounded.
+    /// The cost in whole units of `cost.currency`, not rounded.
     #[serde(default)]
     pub cost_usd: f64,
     /// The count of each meter. Lists of tenants leave it out.
@@ -37,7 +37,7 @@ pub struct Usage {
 impl Usage {
     /// Usage of a period as the API shows it.
     #[must_use]
-    pub fn of(report: &Report, period: &str) -> Self {
+    pub fn of(report: &Report, period: &str, currency: &str) -> Self {
         let Report { usage, limit, remaining, .. } = report;
         Self {
             period: period.to_owned(),
@@ -45,11 +45,11 @@ impl Usage {
             documents_scanned: usage.documents,
             documents_cached: usage.cached,
             tokens_processed: usage.tokens,
-            cost: Money::usd_of_micros(usage.cost_micros),
+            cost: Money::of_micros(usage.cost_micros, currency),
             quota_limit: *limit,
             quota_remaining: *remaining,
             total_scans: usage.calls,
-            cost_usd: usage.cost_micros as f64 / 1e6,
+            cost_usd: whole_units(usage.cost_micros, currency),
             meters: BTreeMap::new(),
         }
     }
@@ -84,7 +84,7 @@ pub struct Day {
     pub documents: u64,
     pub cached: u64,
     pub tokens: u64,
-    /// Millionths of a US dollar.
+    /// 10,000 are a cent, or the smallest unit of another currency.
     pub cost_micros: u64,
     /// Requests that a limit of the plan refused, with 402 or 429.
     pub refused: u64,

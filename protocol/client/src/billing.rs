@@ -1,16 +1,17 @@
 //! Client calls for invoices, credits and payments.
 
 pub use api::billing::{
-    Credit, Credits, Invoice, InvoiceLine, MeterDay, MeterExport, Payment, Price, Pricing,
-    TenantCosts, Tier,
+    Credit, Credits, Invoice, InvoiceLine, MeterDay, MeterExport, Party, Payment, Price, Pricing,
+    TenantCosts, Tier, UnitPrice,
 };
 use api::records::DeletedRecord;
+use protocol::billing::CURRENCY;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{Answer, Call, Client, ClientError, List, new_idempotency_key};
 
-/// A new payment, in US dollars.
+/// A new payment, in the currency of the cluster.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct NewPayment {
     pub amount_minor: u64,
@@ -36,6 +37,22 @@ const TENANTS: &str = "/v1/tenants";
 const EXPORT: &str = "meter-export";
 
 impl Client {
+    /// The currency of the cluster. Earlier releases name none, and have US dollars.
+    pub async fn currency(&self) -> Result<String, ClientError> {
+        let answer = match self.json::<Value>(Call::get("/v1/me")).await {
+            // An operator is no tenant.
+            Err(ClientError::Problem(problem)) if matches!(problem.status, 400 | 403) => {
+                self.json(Call::get("/v1/books/terms")).await
+            }
+            answer => answer,
+        };
+        match answer {
+            Ok(answer) => Ok(answer.body["currency"].as_str().unwrap_or(CURRENCY).to_owned()),
+            Err(ClientError::Problem(problem)) if problem.status == 404 => Ok(CURRENCY.to_owned()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// A page of the invoices, oldest first.
     pub async fn invoices(
         &self,
@@ -96,8 +113,26 @@ impl Client {
         payment: &NewPayment,
         idempotency_key: &str,
     ) -> Result<Answer<Payment>, ClientError> {
+        let first = self.create_payment_in(CURRENCY, payment, idempotency_key).await;
+        // Only a cluster with another currency costs further requests.
+        if matches!(&first, Err(ClientError::Problem(problem)) if problem.status == 422)
+            && let Ok(currency) = self.currency().await
+            && currency != CURRENCY
+        {
+            return self.create_payment_in(&currency, payment, idempotency_key).await;
+        }
+        first
+    }
+
+    /// Like [`Self::create_payment`], but a cluster with another currency refuses it.
+    pub async fn create_payment_in(
+        &self,
+        currency: &str,
+        payment: &NewPayment,
+        idempotency_key: &str,
+    ) -> Result<Answer<Payment>, ClientError> {
         let mut body = json!(payment);
-        body["currency"] = protocol::billing::CURRENCY.into();
+        body["currency"] = currency.into();
         self.json(Call::post(PAYMENTS).json(&body)?.idempotency_key(idempotency_key)).await
     }
 

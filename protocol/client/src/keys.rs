@@ -1,5 +1,6 @@
 //! API keys of a tenant.
 
+pub use api::keys::KeyBudget;
 use serde::{Deserialize, Serialize};
 
 use crate::tenants::Deleted;
@@ -132,6 +133,17 @@ impl Client {
         let call = Call::post(KEYS).segment(key_id.to_string()).segment("rotate");
         let call = call.json(&serde_json::json!({ "overlap_s": overlap_s }))?;
         self.json(call.idempotency_key(idempotency_key)).await
+    }
+
+    /// Sets the cents that a key may spend in a calendar month. `None` lifts its budget.
+    pub async fn set_key_budget(
+        &self,
+        key_id: u64,
+        cents: Option<u64>,
+    ) -> Result<Answer<KeyBudget>, ClientError> {
+        let call = Call::put(KEYS).segment(key_id.to_string()).segment("budget");
+        let call = call.json(&serde_json::json!({ "budget": cents }))?;
+        self.json(call.idempotency_key(crate::new_idempotency_key())).await
     }
 
     pub async fn revoke_key(&self, key_id: u64) -> Result<Answer<Deleted>, ClientError> {

@@ -12,12 +12,14 @@ mod lines;
 mod retry;
 mod tls;
 
+pub mod account;
 pub mod analyses;
 pub mod analytics;
 pub mod anonymize;
 pub mod audit;
 pub mod backups;
 pub mod billing;
+pub mod books;
 pub mod cluster;
 pub mod collections;
 pub mod datasets;

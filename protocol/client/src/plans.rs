@@ -36,7 +36,7 @@ pub struct Plan {
     pub name: String,
     #[serde(flatten)]
     pub limits: Limits,
-    /// Price of one unit in millionths of a US dollar.
+    /// Price of one unit; 10,000 are a cent, or the smallest unit of another currency.
     #[serde(default)]
     pub unit_price_micros: u64,
     /// Price of a unit that the result cache answers.

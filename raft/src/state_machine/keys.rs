@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use protocol::command::LimitedItem;
-use protocol::keys::{Command, KEYS_MAX, Key, NewKey, UsedKey};
+use protocol::keys::{Command, KEYS_MAX, Key, KeyBudget, NewKey, UsedKey};
 use protocol::{Digest, KeyId, Outcome, Refusal, Reply, TenantId, Time};
 
 use super::StateMachine;
@@ -111,6 +111,24 @@ impl Tables {
         Ok(())
     }
 
+    /// Gives all keys of a wallet a budget, and returns it.
+    fn set_budget(
+        &mut self,
+        tenant: TenantId,
+        wallet: KeyId,
+        cents: Option<u64>,
+    ) -> Option<KeyBudget> {
+        let budget = cents.map(|cents| KeyBudget { cents, wallet });
+        let sharing = self.after(tenant, None).filter(|key| wallet_of(key) == wallet);
+        let ids: Vec<_> = sharing.map(|key| key.id).collect();
+        for id in ids {
+            if let Some(key) = self.keys.get_mut(&(tenant, id)) {
+                key.overrides.budget = budget;
+            }
+        }
+        budget
+    }
+
     /// Sets the expiry of a key, unless it expires earlier.
     fn end(&mut self, tenant: TenantId, id: KeyId, end: Time) {
         if let Some(key) = self.keys.get_mut(&(tenant, id)) {
@@ -155,5 +173,20 @@ pub(super) fn apply(
             }
             Ok(Reply::Key(Box::new(new)))
         }
+        Command::SetBudget { key, cents, within } => {
+            let mut key = machine.keys.get(tenant, key).ok_or(Refusal::NotFound)?.clone();
+            if !within.covers(key.scopes) {
+                return Err(Refusal::ScopesExceeded);
+            }
+            key.overrides.budget = machine.keys.set_budget(tenant, wallet_of(&key), cents);
+            if let Some(budget) = key.overrides.budget {
+                machine.billing.reset_alerts(tenant, budget);
+            }
+            Ok(Reply::Key(Box::new(key)))
+        }
     }
+}
+
+fn wallet_of(key: &Key) -> KeyId {
+    key.overrides.budget.map_or(key.id, |budget| budget.wallet)
 }

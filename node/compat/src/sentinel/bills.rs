@@ -1,4 +1,5 @@
-//! `SentinelDF`'s `/v1/billing`. skep keeps no card, so a subscription or a charge gives the page on which to pay.
+//! `SentinelDF`'s `/v1/billing`. A subscription or a charge gives the page on which to pay. Fields that are named after
+//! dollars and cents have the currency of the cluster.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
@@ -47,8 +48,9 @@ async fn usage(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Value>
     let total = report.limit.or_else(|| quota_of(&tenant.plan)).unwrap_or(api::keys::UNLIMITED);
     let used = report.usage.units;
     let percent = (used as f64 / total.max(1) as f64 * 1000.0).round() / 10.0;
+    let current = months(&app, tenant.id, 1).await?.first().map(|month| shown(&app, month));
     Ok(axum::Json(json!({
-        "current_usage": months(&app, tenant.id, 1).await?.first().map(shown), "subscription_tier": tenant.plan.name(),
+        "current_usage": current, "subscription_tier": tenant.plan.name(),
         "quota": {"total": total, "used": used, "remaining": total.saturating_sub(used), "percent_used": percent},
         "projected": {"calls": null, "cost_dollars": null},
     })))
@@ -75,7 +77,8 @@ async fn history(
     Query(Months(count)): Query<Months>,
 ) -> Result<axum::Json<Value>, Problem> {
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
-    let history: Value = months(&app, tenant.id, count).await?.iter().map(shown).collect();
+    let history: Value =
+        months(&app, tenant.id, count).await?.iter().map(|month| shown(&app, month)).collect();
     Ok(axum::Json(json!({"history": history, "subscription_tier": tenant.plan.name()})))
 }
 
@@ -84,17 +87,19 @@ async fn history(
     operation_id = "operations_sentineldf_pricing",
     responses((status = 200, description = "`tiers` and `currency`", body = Value)))]
 async fn pricing(app: App, _: NoQuery) -> Result<axum::Json<Value>, Problem> {
+    let currency = app.system.router.terms().currency;
     let tier = |plan: &Plan| {
-        let overage = plan.rate(Unit::of(Meter::Documents)).highest_micros() as f64 / 1e6;
+        let overage =
+            api::whole_units(plan.rate(Unit::of(Meter::Documents)).highest_micros(), &currency);
         let quota = quota_of(plan).map_or_else(|| "unlimited".into(), Value::from);
-        let fee = dollars(plan.pricing.base_minor);
+        let fee = whole(&app, plan.pricing.base_minor);
         (
             plan.name().to_owned(),
             json!({"monthly_fee": fee, "quota": quota, "overage_per_call": overage}),
         )
     };
     let tiers: Map<_, _> = Provider::offers(&app)?.iter().map(tier).collect();
-    Ok(axum::Json(json!({"tiers": tiers, "currency": account::CURRENCY})))
+    Ok(axum::Json(json!({"tiers": tiers, "currency": currency})))
 }
 
 /// Buy a plan. The tenant gets it when the payment is confirmed
@@ -131,11 +136,11 @@ async fn charge(app: App, payer: Caller<KEYS_WRITE>, body: Json<Empty>) -> HttpR
     let (written, payment) = payments::place(&app, order, &payer, &write, StatusCode::OK).await?;
     let payment = payments::shown(payment);
     let fields = json!({"charged": false, "reason": "the payment waits at checkout_url", "checkout_url": payment.url,
-        "payment_id": payment.id, "amount_dollars": dollars(payment.amount_minor)});
+        "payment_id": payment.id, "amount_dollars": whole(&app, payment.amount_minor)});
     Ok(written.respond(StatusCode::OK, &fields))
 }
 
-/// The charges of a month: those of all its invoices, before credits
+/// The charges of a month: those of its invoices that are not void, before tax and credits
 #[utoipa::path(get, path = "/sentineldf/v1/billing/invoice/{year}/{month}", tag = "facades",
     operation_id = "sentineldf_invoice",
     params(("year" = u32, Path, description = "The year"), ("month" = u32, Path, description = "1 to 12")),
@@ -153,14 +158,15 @@ async fn invoice(
     let found = found.ok_or_else(Problem::not_found)?;
     let mut all = invoices(&app, tenant.id).await?;
     all.push(reports::invoice(&app, tenant.id, account::Query::Upcoming(None)).await?.0);
-    let lines = || all.iter().filter(|it| it.month == found.0).flat_map(|it| &it.lines);
+    all.retain(|it| it.month == found.0 && !matches!(it.status, Status::Void { .. }));
+    let lines = || all.iter().flat_map(|it| &it.lines);
     let total: u64 = lines().map(|line| line.amount_minor).sum();
     let base: u64 =
         lines().filter(|line| line.item == Item::Base).map(|line| line.amount_minor).sum();
     Ok(axum::Json(json!({"invoice": {
-        "year": year, "month": number, "usage": shown(found),
+        "year": year, "month": number, "usage": shown(&app, found),
         "user": {"email": null, "company": tenant.name.as_str(), "tier": tenant.plan.name()},
-        "charges": {"base_fee": dollars(base), "overage_fee": dollars(total - base), "total": dollars(total)},
+        "charges": {"base_fee": whole(&app, base), "overage_fee": whole(&app, total - base), "total": whole(&app, total)},
     }})))
 }
 
@@ -186,12 +192,12 @@ fn quota_of(plan: &Plan) -> Option<u64> {
     included.or_else(|| price?.limit).or(plan.limits.per_month)
 }
 
-fn shown((month, usage): &(Month, Usage)) -> Value {
+fn shown(app: &App, (month, usage): &(Month, Usage)) -> Value {
     let cents = usage.cost_micros.div_ceil(CENT_MICROS);
     json!({"year": month.year, "month": month.month, "total_calls": usage.calls, "total_documents": usage.documents,
-        "total_tokens": usage.tokens, "total_cost_cents": cents, "total_cost_dollars": dollars(cents)})
+        "total_tokens": usage.tokens, "total_cost_cents": cents, "total_cost_dollars": whole(app, cents)})
 }
 
-fn dollars(cents: u64) -> f64 {
-    cents as f64 / 100.0
+fn whole(app: &App, minor: u64) -> f64 {
+    api::whole_units(minor.saturating_mul(CENT_MICROS), &app.system.router.terms().currency)
 }

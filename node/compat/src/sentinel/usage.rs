@@ -26,10 +26,11 @@ async fn dashboard(app: App, caller: Caller<USAGE_READ>) -> HttpResult {
     let fetched = app.fetch(reads::usage(caller.tenant, Period::CurrentMonth)).await?;
     Ok(fetched.render(|Report { usage, limit, remaining, .. }, _| {
         let used = limit.map_or(0.0, |limit| usage.units as f64 / limit.max(1) as f64);
+        let cost = api::whole_units(usage.cost_micros, &app.system.router.terms().currency);
         json!({
             "total_calls": usage.calls, "documents_scanned": usage.documents, "quarantined_documents": null,
             "quota_limit": limit.unwrap_or(UNLIMITED), "quota_remaining": remaining.unwrap_or(UNLIMITED),
-            "quota_percentage_used": used * 100.0, "cost_dollars": usage.cost_micros as f64 / 1e6,
+            "quota_percentage_used": used * 100.0, "cost_dollars": cost,
         })
     }))
 }
@@ -47,6 +48,6 @@ async fn of_period(
     Ok(fetched.render(|mut report, _| {
         report.limit.get_or_insert(UNLIMITED);
         report.remaining.get_or_insert(UNLIMITED);
-        api::usage::Usage::of(&report, period.name())
+        api::usage::Usage::of(&report, period.name(), &app.system.router.terms().currency)
     }))
 }

@@ -79,7 +79,7 @@ async fn summary(app: App, caller: Caller<USAGE_READ>) -> Result<axum::Json<Valu
     let total = all.len();
     let mut counts = BTreeMap::<_, u64>::new();
     for (payment, _) in all {
-        *counts.entry(payments::shown(payment).status).or_default() += 1;
+        *counts.entry(status_of(&payments::shown(payment)).to_owned()).or_default() += 1;
     }
     Ok(axum::Json(
         json!({"total_payments": total, "status_breakdown": counts, "webhook_events": null,
@@ -103,7 +103,13 @@ async fn event(
 
 fn shown(payment: Payment) -> Value {
     let payment = payments::shown(payment);
-    json!({"payment_id": payment.id, "status": payment.status, "currency": payment.currency,
-        "amount_usd": payment.amount_minor as f64 / 100.0, "expires_at": payment.expires_at, "url": payment.url,
+    let dollars = (payment.currency == "USD").then_some(payment.amount_minor as f64 / 100.0);
+    json!({"payment_id": payment.id, "status": status_of(&payment), "currency": payment.currency,
+        "amount_usd": dollars, "expires_at": payment.expires_at, "url": payment.url,
         "wallet_address": null, "amount_crypto": null, "qr_code_url": null})
+}
+
+/// Clients of `SmartCompute` do not know `processing`, and wait only while a payment is `pending`.
+fn status_of(payment: &api::billing::Payment) -> &str {
+    if payment.status == "processing" { "pending" } else { &payment.status }
 }

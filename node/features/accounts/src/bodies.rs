@@ -194,9 +194,7 @@ impl FromShape for PutPlan {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let terms = overrides(object)?;
         let price = object.optional("unit_price_micros", |price| {
-            price
-                .about("Price of a document in millionths of a US dollar")
-                .integer(0..=PRICE_MICROS_MAX)
+            price.about("Price of a document; 10,000 are a cent").integer(0..=PRICE_MICROS_MAX)
         });
         let price = price.unwrap_or(0);
         let pricing = prices::pricing(object);

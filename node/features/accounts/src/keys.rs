@@ -26,6 +26,7 @@ use web::reads::{self, Fetched};
 use crate::bodies::one_override;
 use crate::{limits, tenants};
 
+mod budgets;
 pub(crate) mod makers;
 mod published;
 pub(crate) mod rotations;
@@ -41,6 +42,7 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(list), Guards::READ.while_suspended())
         .with(handler!(get), Guards::READ.while_suspended())
         .with(handler!(rotate), Guards::WRITE)
+        .merge(budgets::operations())
 }
 
 /// The routes that the published client calls.
@@ -145,6 +147,7 @@ async fn me(
         None => None,
     };
     Ok(fetched.render(|view, group| api::tenants::Me {
+        currency: app.system.router.terms().currency,
         scopes: scope_names(caller.scopes()),
         plan: key.tenant.plan.name().to_owned(),
         tenant: tenants::shown(&key.tenant, key.status, group),

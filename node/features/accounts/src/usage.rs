@@ -39,7 +39,7 @@ async fn usage(
     }
     Ok(fetched.render(|report, _| api::usage::Usage {
         meters,
-        ..api::usage::Usage::of(&report, period.name())
+        ..api::usage::Usage::of(&report, period.name(), &app.system.router.terms().currency)
     }))
 }
 

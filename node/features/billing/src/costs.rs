@@ -1,6 +1,5 @@
 //! `/v1/tenants/{id}/costs`: the resources that a tenant has taken, beside its money.
 
-use api::Money;
 use api::billing::{TenantCosts, meters};
 use protocol::billing;
 use protocol::operators::Right;
@@ -36,7 +35,7 @@ async fn costs(
         request_bytes: figures.resources.request_bytes,
         response_bytes: figures.resources.response_bytes,
         meters: meters(&figures.meters),
-        usage_minor: Money::usd_of_micros(usage.cost_micros).amount_minor,
+        usage_minor: usage.cost_micros.div_ceil(protocol::prices::CENT_MICROS),
         invoiced_minor: figures.invoiced_minor,
         paid_minor: figures.paid_minor,
     }))

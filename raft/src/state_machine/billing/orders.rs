@@ -150,6 +150,16 @@ impl Tables {
         stored.filter(|wallet| wallet.month == month).unwrap_or(blank)
     }
 
+    /// Lets a budget that was raised announce its levels again.
+    pub(in crate::state_machine) fn reset_alerts(&mut self, tenant: TenantId, budget: KeyBudget) {
+        let wallet = self.wallet(tenant, budget);
+        let limit = budget.cents.saturating_mul(CENT_MICROS);
+        let alerted = Level { of: Watched::Budget, used: wallet.spent, limit }.reached();
+        if alerted < wallet.alerted {
+            self.wallets.insert((tenant, budget.wallet), Wallet { alerted, ..wallet });
+        }
+    }
+
     /// The units that count against the limit of a meter.
     pub(super) fn taken(&self, tenant: TenantId, meter: Meter) -> u64 {
         self.used(tenant, meter) + self.pending(tenant, meter).map_or(0, |(count, _)| count)

@@ -50,7 +50,7 @@ pub(super) async fn usage(
         total_calls: usage.calls,
         documents_scanned: usage.documents,
         tokens_used: usage.tokens,
-        cost_dollars: usage.cost_micros as f64 / 1e6,
+        cost_dollars: api::whole_units(usage.cost_micros, &app.system.router.terms().currency),
         quota_remaining: remaining.unwrap_or(UNLIMITED),
     }))
 }

@@ -110,15 +110,25 @@ pub(super) async fn list(
         None => end.map(Position::of_id),
     };
     let next = last.map(|last| page.next(&cursors, SCOPE, LIST, &last.to_bytes()));
-    let shown = tenants.iter().take(page.limit).map(|(tenant, group)| row(tenant, *group, include));
+    let currency = app.system.router.terms().currency;
+    let shown = tenants
+        .iter()
+        .take(page.limit)
+        .map(|(tenant, group)| row(tenant, *group, include, &currency));
     let mut response = axum::Json(List::new(shown.collect(), next)).into_response();
     response.extensions_mut().insert(Served { staleness, ..Served::default() });
     Ok(response)
 }
 
-fn row(listed: &ListedTenant, group: GroupId, include: Include) -> api::tenants::ListedTenant {
+fn row(
+    listed: &ListedTenant,
+    group: GroupId,
+    include: Include,
+    currency: &str,
+) -> api::tenants::ListedTenant {
     let ListedTenant { tenant, status, figures, .. } = listed;
-    let usage = |figures: Figures| usage::Usage::of(&figures.usage, Period::CurrentMonth.name());
+    let usage =
+        |figures: Figures| usage::Usage::of(&figures.usage, Period::CurrentMonth.name(), currency);
     let queue = |Figures { documents_waiting, .. }: Figures| api::tenants::TenantQueue {
         documents_waiting,
     };

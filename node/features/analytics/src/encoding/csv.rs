@@ -2,9 +2,6 @@
 
 use crate::table::{Cell, Columns, Row};
 
-/// The signs that begin a formula in a spreadsheet. The console guards its downloads against the same ones.
-const FORMULA_SIGNS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-
 /// The first line. Excel reads UTF-8 only after a byte order mark.
 pub(super) fn header(columns: Columns) -> Vec<u8> {
     let names: Vec<_> = columns.iter().map(|&(name, _)| name).collect();
@@ -29,20 +26,8 @@ fn field(cell: &Cell) -> String {
         Cell::Boolean(value) => value.to_string(),
         Cell::Time(value) => value.to_string(),
         Cell::Date(day) => protocol::time::date((*day).into()),
-        Cell::Text(text) => {
-            let guard = if is_formula(text) { "'" } else { "" };
-            format!("\"{guard}{}\"", text.replace('"', "\"\""))
-        }
+        Cell::Text(text) => api::csv::quoted(text),
     }
-}
-
-fn is_formula(text: &str) -> bool {
-    // A spreadsheet may skip spaces and invisible characters before the sign.
-    let is_skipped = |sign: char| {
-        !(sign.is_alphanumeric() || sign.is_ascii_graphic() || FORMULA_SIGNS.contains(&sign))
-    };
-    text.starts_with(['\t', '\r', '\n'])
-        || text.trim_start_matches(is_skipped).starts_with(FORMULA_SIGNS)
 }
 
 #[cfg(test)]

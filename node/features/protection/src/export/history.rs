@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use api::billing::{Credit, Invoice};
+use api::customers::BillingAccount;
 use jobs::result_lines::{Reader, ended};
 use protocol::JobId;
 use protocol::audit::RecordQuery;
-use protocol::billing::{Query, Report};
+use protocol::billing::{Query, Report, books};
 use protocol::people::{Session, SignInMethod, UserId};
 use protocol::records::Collection as _;
 use protocol::usage::DaysQuery;
@@ -49,6 +50,7 @@ pub(super) async fn write(
     }
     history.usage().await?;
     history.invoices().await?;
+    history.account().await?;
     history.audit().await?;
     Ok(history.counts)
 }
@@ -192,6 +194,23 @@ impl History<'_> {
             page.retain(|it| source.backed_up_at.is_none_or(|time| it.ends_at <= time));
             self.lines("invoices", page.iter().map(|it| Invoice::of(tenant, it)).collect()).await?;
         }
+    }
+
+    async fn account(&mut self) -> Result<(), Problem> {
+        let source = self.source;
+        if source.app.check_protocol(ProtocolRange::BOOKS).is_err() {
+            return Ok(());
+        }
+        let read = || reads::billing(source.tenant(), Query::Books(books::Query::Statement));
+        let report = match source.read(read).await {
+            // The shard has not begun its books yet.
+            Err(problem) if problem.code() == Code::NotFound => return Ok(()),
+            report => report?,
+        };
+        let Report::Books(books::Report::Statement(statement)) = report else {
+            return Err(internal(()));
+        };
+        self.lines("billing_account", vec![BillingAccount::of(&statement)]).await
     }
 
     /// It ends at the head that the first page reports, because the chain of a busy tenant keeps growing.
