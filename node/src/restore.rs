@@ -251,10 +251,16 @@ async fn make(
     {
         target.restore_empty(shard, &plan).await?;
     }
-    let protocol = map.protocol_version;
     let kinds = crate::features::all().into_journaled();
-    let shards =
-        Shards { directory, target: &target, blobs: &blobs, plan: &plan, purpose, protocol, kinds };
+    let shards = Shards {
+        directory,
+        target: &target,
+        blobs: &blobs,
+        plan: &plan,
+        purpose,
+        map: &map,
+        kinds,
+    };
     let mut shards = shards.restore(chosen).await?;
     shards.sort_by_key(|it| it.group.shard);
     // The meta group comes last, because its error about models promises that everything else is intact.
@@ -287,7 +293,12 @@ async fn make(
     };
     for shard in shards {
         restored.groups.push(shard.group);
-        restored.repeated.extend(shard.repeated);
+        // Each shard makes the same remark about its books.
+        for line in shard.repeated {
+            if line.tenant_id != shards::OF_CLUSTER || !restored.repeated.contains(&line) {
+                restored.repeated.push(line);
+            }
+        }
         restored.lost.extend(shard.lost);
     }
     Ok(restored)

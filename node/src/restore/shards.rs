@@ -9,6 +9,7 @@ use backup::{Group, ModelFiles};
 use blobs::OfflineBlobs;
 use futures::{StreamExt as _, stream};
 use protocol::audit::RequestInfo;
+use protocol::nodes::ClusterMap;
 use protocol::{GroupId, Time};
 use raft::backup::{RestorePlan, RestoreTarget, State};
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,8 @@ use super::sources::Source;
 use super::{Purpose, Repeated, RestoreError, RestoredGroup};
 
 const SHARDS_AT_ONCE: usize = 4;
+/// Stands for the tenant in a remark that has none.
+pub(super) const OF_CLUSTER: &str = "cluster";
 
 /// The stores and the plan that the shards of one restore share.
 pub(super) struct Shards<'a> {
@@ -27,7 +30,7 @@ pub(super) struct Shards<'a> {
     pub(super) blobs: &'a OfflineBlobs,
     pub(super) plan: &'a RestorePlan,
     pub(super) purpose: Purpose,
-    pub(super) protocol: u16,
+    pub(super) map: &'a ClusterMap,
     pub(super) kinds: Kinds,
 }
 
@@ -94,21 +97,24 @@ impl Shards<'_> {
             }
             Purpose::Export(tenant) => return Err(RestoreError::NoTenant { backup, tenant }),
         }
-        let newer = source.journal.iter().copied().filter(|&id| journal::is_newer(id, machine));
+        // The journal has the entries of all shards, and no state knows its parts of the directory.
+        let own = source.journal.iter().filter(|id| self.map.shard_of(id.tenant).0 == group.group);
+        let newer = own.copied().filter(|&id| journal::is_newer(id, machine));
         let mut repeated = Vec::new();
         let mut entries = source.reader.entries(newer.collect()).await?;
         entries.sort_by_cached_key(|(_, entry)| self.kinds.is_secondary(entry));
         for (id, entry) in entries {
             let tenant = id.tenant;
-            let before = journal::Restored { state: machine, tenant, protocol: self.protocol };
+            let before =
+                journal::Restored { state: machine, tenant, protocol: self.map.protocol_version };
             let Repetition { writes, path, remarks } = self
                 .kinds
                 .repeat(&entry, &before)
                 .map_err(|cause| RestoreError::Journal { tenant, cause })?;
+            let named =
+                if tenant.is_directory() { OF_CLUSTER.to_owned() } else { tenant.to_string() };
             repeated.extend(
-                remarks
-                    .into_iter()
-                    .map(|change| Repeated { tenant_id: tenant.to_string(), change }),
+                remarks.into_iter().map(|change| Repeated { tenant_id: named.clone(), change }),
             );
             if writes.is_empty() {
                 continue;
