@@ -87,6 +87,8 @@ pub struct Purchase {
     pub day: u64,
     /// The meters of that month until then.
     pub used: Counts,
+    /// The included units of the plans that it bought earlier in that month were worth so much more than their days.
+    pub carried_minor: u64,
 }
 
 /// The unpaid part of an invoice.

@@ -1,4 +1,4 @@
-//! Invoices. Invariant: after its closing, only the status of an invoice and the three sums that settle it change.
+//! Invoices. Invariant: after its closing, only the status of an invoice and the sums that settle it change.
 
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,8 @@ pub struct Booked {
     pub paid_minor: u64,
     /// By credits of the operator.
     pub granted_minor: u64,
+    /// The part of those that was given for this invoice alone. A void gives back the rest.
+    pub waived_minor: u64,
     /// Paid and given back. It is not due again.
     pub refunded_minor: u64,
 }

@@ -153,17 +153,13 @@ pub(super) fn apply(
             region.apply(&mut tenant.region);
         }
         Command::SetPlan { plan, overrides } => {
-            // A return to the trial plan does not start a second trial: it ends when the first one did.
-            // Nor does a plan with a fee lock out a customer that pays one.
-            let pays = machine.billing.terms().is_some()
-                && tenant.plan_status(now) == Status::Active
-                && [&tenant.plan, &*plan].iter().all(|it| it.pricing.base_minor > 0);
-            tenant.trial_ends_at = plan.trial_ends(tenant.created_at).filter(|_| !pays);
-            // New overrides alone take back no cancellation.
-            if plan.name != tenant.plan.name || overrides.is_none() {
+            let new =
+                books::Assignment::new(&machine.billing, tenant, *plan, overrides.is_some(), now);
+            if !new.keeps_subscription {
                 in_books = |book| book.reset_subscription();
             }
-            tenant.plan = *plan;
+            tenant.plan = new.plan;
+            tenant.trial_ends_at = new.trial_ends_at;
             tenant.overrides = overrides.unwrap_or(tenant.overrides);
         }
         Command::Suspend => tenant.suspended = true,

@@ -26,7 +26,7 @@ mod opening;
 mod payments;
 mod plans;
 
-pub(in crate::state_machine) use plans::{follow_tenant, holds_prices};
+pub(in crate::state_machine) use plans::{Assignment, follow_tenant, holds_prices};
 
 #[derive(Debug, Clone, Default)]
 pub(in crate::state_machine) struct Tables {
@@ -173,7 +173,7 @@ impl<'a> Book<'a> {
             Change::Forget(id) => self.forget(id),
             Change::Void { invoice, reason } => self.void(invoice, &reason),
             Change::Credit { invoice, amount_minor, reason } => {
-                self.credit(invoice, amount_minor, &reason);
+                self.waive(invoice, amount_minor, &reason);
             }
             Change::Details(details) => self.customer.details = *details,
             Change::Cap(cap) => self.change_tenant(|tenant| tenant.standing.cap_minor = cap),

@@ -125,11 +125,16 @@ impl Tables {
     pub(super) fn allowance(&self, tenant: &Tenant) -> Option<(RowId, Amount)> {
         let account = self.accounts.get(&tenant.id)?;
         let subscription = &self.books.customers.get(&tenant.id)?.subscription;
-        let days = account.period.month.days();
-        let purchase = subscription
-            .purchase
-            .as_ref()
-            .filter(|it| subscription.next.is_some() && days.contains(&it.day))?;
+        subscription.next.as_ref()?;
+        account.fee(Item::Allowance, self.excess_minor(tenant, account.period.month.days().end)?)
+    }
+
+    /// The worth of the included units that a tenant has used since a purchase in this month, less the fees of the days
+    /// before `end_day`.
+    pub(super) fn excess_minor(&self, tenant: &Tenant, end_day: u64) -> Option<u64> {
+        let days = self.accounts.get(&tenant.id)?.period.month.days();
+        let purchase = self.books.customers.get(&tenant.id)?.subscription.purchase.as_ref();
+        let purchase = purchase.filter(|it| days.contains(&it.day))?;
         let fee = u128::from(tenant.plan.pricing.base_minor);
         let share = |part: u64, whole: u64| {
             (fee * u128::from(part.min(whole)) + u128::from(whole / 2)).checked_div(whole.into())
@@ -141,8 +146,9 @@ impl Tables {
                 price.included,
             )
         });
-        let by_days = share(days.end - purchase.day, days.end - days.start)?;
-        account.fee(Item::Allowance, by_units.max()?.saturating_sub(by_days) as u64)
+        let by_days = share(end_day.saturating_sub(purchase.day), days.end - days.start)?;
+        let worth = by_units.max().unwrap_or(0) + u128::from(purchase.carried_minor);
+        Some(worth.min(fee).saturating_sub(by_days) as u64)
     }
 }
 

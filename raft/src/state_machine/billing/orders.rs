@@ -334,7 +334,8 @@ pub(super) fn take_storage(
     mib: u64,
 ) {
     let Some(row) = machine.tenants.get(tenant) else { return };
-    let limits = row.limits();
+    // Without the tenant's own cap, with which it could store for nothing.
+    let limits = row.overrides.over(&row.plan);
     let taken = machine.usage.cost(tenant, now).saturating_add(machine.reserved(row));
     let budget = limits.budget.filter(|_| !limits.shadow.has(Policy::Budget));
     let left = |cents: u64| cents.saturating_mul(CENT_MICROS).saturating_sub(taken);

@@ -60,10 +60,13 @@ impl Book<'_> {
         }
         let Some(tenant) = self.machine.tenants.get(self.id) else { return };
         let standing = tenant.standing;
-        let can_pay = is_collected
-            && self.customer.method.is_some()
-            && !self.customer.subscription.is_cancelled;
-        let renews = can_pay && tenant.trial_ends_at.is_some() && tenant.plan.is_paid();
+        let can_pay = is_collected && self.customer.method.is_some();
+        // The review that makes this final may be late.
+        let has_renewed = standing.renews && self.has_come(tenant.trial_ends_at);
+        let renews = (can_pay || has_renewed)
+            && !self.customer.subscription.is_cancelled
+            && tenant.trial_ends_at.is_some()
+            && tenant.plan.is_paid();
         if renews != standing.renews {
             self.change_tenant(|tenant| tenant.standing.renews = renews);
         }

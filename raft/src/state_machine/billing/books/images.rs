@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use crate::state_machine::billing::{Account, Monthly, Tables};
 use crate::state_machine::{StateMachine, records, tenants};
 
-/// Keeps an image below the size of an entry of the journal.
-const ROWS_MAX: usize = 16;
+/// Keeps an image below the size of an entry of the journal. Nearly all changes fit one, so a kill cannot tear them.
+const ROWS_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct Image {
@@ -63,8 +63,13 @@ impl StateMachine {
             .peekable();
         let mut images = Vec::new();
         while images.is_empty() || rows.peek().is_some() {
-            let rows = rows.by_ref().take(ROWS_MAX).collect();
-            images.push(codec::encode(&Image { id, customer: customer.clone(), rows })?);
+            let mut image = Image { id, customer: customer.clone(), rows: Vec::new() };
+            let mut bytes = 0;
+            while let Some(row) = rows.next_if(|_| bytes < ROWS_BYTES_MAX) {
+                bytes += codec::encode(&row)?.len();
+                image.rows.push(row);
+            }
+            images.push(codec::encode(&image)?);
         }
         Ok(images)
     }

@@ -51,8 +51,16 @@ impl Book<'_> {
         self.add_credit(credit)
     }
 
+    /// Gives a credit for one invoice alone.
+    pub(super) fn waive(&mut self, number: u64, most_minor: u64, reason: &str) {
+        let part = self.credit(number, most_minor, reason);
+        if part > 0 {
+            self.settle(number, |booked| booked.waived_minor += part);
+        }
+    }
+
     /// Lowers the debt of an invoice, and returns by how much.
-    pub(super) fn credit(&mut self, number: u64, most_minor: u64, reason: &str) -> u64 {
+    fn credit(&mut self, number: u64, most_minor: u64, reason: &str) -> u64 {
         let part =
             self.customer.debts.get(&number).map_or(0, |debt| debt.amount_minor.min(most_minor));
         if part > 0 {
@@ -77,7 +85,7 @@ impl Book<'_> {
         }
     }
 
-    /// The customer gets back its money, and the credits that the invoice took at its closing.
+    /// The customer gets back its money, and the credits that the invoice has taken.
     pub(super) fn void(&mut self, number: u64, reason: &str) {
         let Some(mut invoice) = self.invoice(number).filter(|it| it.status != Status::Void) else {
             return;
@@ -89,7 +97,8 @@ impl Book<'_> {
         let reason = format!("void invoice {}", invoice.reference(self.id).unwrap_or_default());
         let booked = invoice.booked.get_or_insert_default();
         let paid_minor = std::mem::take(&mut booked.paid_minor);
-        let granted_minor = std::mem::take(&mut booked.granted_minor).min(invoice.credit_minor);
+        let granted_minor =
+            std::mem::take(&mut booked.granted_minor) - std::mem::take(&mut booked.waived_minor);
         self.store(Invoice { status: Status::Void, ..invoice });
         if granted_minor > 0 {
             self.grant(credit(granted_minor, reason.clone(), self.now));
@@ -133,7 +142,7 @@ impl Book<'_> {
 
     pub(super) fn spend(&mut self, number: u64, part_minor: u64) {
         let Some(credit) = self.machine.billing.credits.get_mut(&(self.id, number)) else { return };
-        credit.remaining_minor -= part_minor;
+        credit.remaining_minor = credit.remaining_minor.saturating_sub(part_minor);
         if self.customer.prepaid.remove(&number).is_some() && credit.remaining_minor > 0 {
             self.customer.prepaid.insert(number, credit.remaining_minor);
         }

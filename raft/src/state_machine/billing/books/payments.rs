@@ -30,7 +30,8 @@ impl Book<'_> {
         let amount_minor = new.order.amount_minor;
         self.customer.live.remove(&new.id);
         if old.status == Status::Processing {
-            self.customer.processing_minor -= old.order.amount_minor;
+            self.customer.processing_minor =
+                self.customer.processing_minor.saturating_sub(old.order.amount_minor);
         }
         match new.status {
             Status::Expired => return self.forget(new.id),

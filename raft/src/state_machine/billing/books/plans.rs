@@ -11,6 +11,7 @@ use protocol::time::Month;
 use protocol::{TenantId, Time};
 
 use super::Book;
+use crate::state_machine::billing::Tables;
 use crate::state_machine::{StateMachine, tenants};
 
 /// The effect of a new plan on a running trial.
@@ -43,6 +44,45 @@ pub(in crate::state_machine) fn holds_prices(machine: &StateMachine, tenant: &Te
     has_terms && tenant.plan_status(machine.time) != Status::Expired
 }
 
+/// The plan of a tenant after an operator's choice.
+pub(in crate::state_machine) struct Assignment {
+    pub(in crate::state_machine) plan: Plan,
+    pub(in crate::state_machine) trial_ends_at: Option<Time>,
+    /// Only the overrides are new. They take back no purchase, no cancellation and no held prices.
+    pub(in crate::state_machine) keeps_subscription: bool,
+}
+
+impl Assignment {
+    pub(in crate::state_machine) fn new(
+        tables: &Tables,
+        tenant: &Tenant,
+        plan: Plan,
+        has_overrides: bool,
+        now: Time,
+    ) -> Self {
+        let keeps_subscription = has_overrides && plan.name == tenant.plan.name;
+        let kept = tables
+            .books
+            .customers
+            .get(&tenant.id)
+            .map(|it| &it.subscription)
+            .filter(|_| keeps_subscription);
+        let trial_ends_at = if kept.is_some_and(|it| it.is_cancelled || it.purchase.is_some()) {
+            tenant.trial_ends_at
+        } else {
+            // A return to the trial plan does not start a second trial: it ends when the first one did.
+            // Nor does a plan with a fee lock out a customer that pays one.
+            let pays = tables.terms().is_some()
+                && tenant.plan_status(now) == Status::Active
+                && [&tenant.plan, &plan].iter().all(|it| it.pricing.base_minor > 0);
+            plan.trial_ends(tenant.created_at).filter(|_| !pays)
+        };
+        let is_held = kept.is_some_and(|it| it.new_prices_from.is_some());
+        let plan = if is_held { plan.priced_as(&tenant.plan) } else { plan };
+        Self { plan, trial_ends_at, keeps_subscription }
+    }
+}
+
 impl Book<'_> {
     pub(super) fn choose(&mut self, plan: Plan, trial: Trial) {
         let plan = self.machine.tenants.newest(plan);
@@ -51,10 +91,15 @@ impl Book<'_> {
             let next = (plan.name != tenant.plan.name).then(|| Next::Plan(Box::new(plan)));
             return self.schedule(next);
         }
-        let may_try = trial == Trial::GoesOn && self.customer.subscription.purchase.is_none();
-        let trial_end = plan
-            .trial_ends(tenant.created_at)
-            .filter(|&end| !plan.is_paid() || may_try && end > self.now);
+        let goes_on = trial == Trial::GoesOn && tenant.plan_status(self.now) == Status::Trial;
+        // It needs no payment method to stay in its trial, so that choice must not end the trial.
+        let trial_end = if goes_on && plan.name == tenant.plan.name {
+            tenant.trial_ends_at
+        } else {
+            let may_try = trial == Trial::GoesOn && self.customer.subscription.purchase.is_none();
+            plan.trial_ends(tenant.created_at)
+                .filter(|&end| !plan.is_paid() || may_try && end > self.now)
+        };
         self.reset_subscription();
         if trial_end.is_none() {
             self.note_purchase();
@@ -127,6 +172,7 @@ impl Book<'_> {
     pub(super) fn end_renewed_trial(&mut self) {
         let Some(tenant) = self.machine.tenants.get(self.id) else { return };
         if tenant.standing.renews && self.has_come(tenant.trial_ends_at) {
+            self.note_purchase();
             self.change_tenant(|tenant| tenant.trial_ends_at = None);
         }
     }
@@ -165,7 +211,10 @@ impl Book<'_> {
         let Some(account) = tables.accounts.get(&self.id) else { return };
         let month = tables.months.get(&(self.id, account.period.month));
         let used = month.map(|it| it.figures.meters.clone()).unwrap_or_default();
-        self.customer.subscription.purchase = Some(Purchase { day: account.day, used });
+        let tenant = self.machine.tenants.get(self.id);
+        let carried_minor = tenant.and_then(|it| tables.excess_minor(it, account.day)).unwrap_or(0);
+        self.customer.subscription.purchase =
+            Some(Purchase { day: account.day, used, carried_minor });
     }
 
     fn note_cancellation(&mut self) {
