@@ -1,14 +1,18 @@
 //! `/v1/tenants/{id}/meter-export`: sends the meters of a tenant to those of its customer at Stripe.
 
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
 use api::billing::{MeterExport, meters};
 use api::records::DeletedRecord;
 use axum::http::StatusCode;
 use base::clock;
 use protocol::billing::Query;
 use protocol::operators::Right;
-use protocol::prices::{Counts, Meter};
+use protocol::prices::{Counts, Meter, Urgency};
 use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
+use protocol::versions::ProtocolRange;
 use protocol::{Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
@@ -20,10 +24,16 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::replacing;
 use web::query::Segments;
 
+use self::ledger::Position;
+use self::rejections::Rejection;
+use self::series::Series;
 use crate::provider::Provider;
 use crate::reports::{self, NamedTenant};
 
+mod ledger;
+pub(crate) mod rejections;
 pub(crate) mod runner;
+mod series;
 
 const ONE: &str = "/v1/tenants/{id}/meter-export";
 const KEY: &str = "stripe";
@@ -35,18 +45,25 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(delete), Guards::operator(Right::Tenants))
 }
 
-/// The export of a tenant, as it is stored.
+/// The export of a tenant, as it is stored. A node of an earlier release drops the fields after `next_at`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Export {
     customer: Name,
     /// The totals of the tenant up to which each meter is exported or in `events`.
     reached: Counts,
     sent: Counts,
-    /// At most one for each meter. An event is stored before its first attempt, so that each attempt is the same.
+    /// An event is stored before its first attempt, so that each attempt is the same.
     events: Vec<Event>,
     meters: Vec<Meter>,
     error: Option<String>,
     next_at: Time,
+    /// `reached` in the ledger. Empty before [`ProtocolRange::BOOKS`].
+    #[serde(default)]
+    positions: BTreeMap<Meter, Position>,
+    /// The priorities that have a meter of their own at Stripe.
+    #[serde(default)]
+    apart: BTreeSet<Series>,
+    rejection: Option<Rejection>,
 }
 
 /// Units that Stripe has not accepted yet.
@@ -56,6 +73,8 @@ struct Event {
     meter: Meter,
     value: u64,
     at: Time,
+    /// `None` for units that were not read from the ledger.
+    urgency: Option<Urgency>,
 }
 
 impl Collection for Export {
@@ -83,6 +102,32 @@ impl Export {
         of(totals).saturating_sub(of(&self.reached))
     }
 
+    /// Finds the meters in the ledger that have only a total, as soon as no node would forget the result.
+    async fn locate(&mut self, app: &App, tenant: TenantId) -> Result<(), Problem> {
+        if app.check_protocol(ProtocolRange::BOOKS).is_err() {
+            return Ok(());
+        }
+        for &meter in &self.meters {
+            if let Entry::Vacant(position) = self.positions.entry(meter) {
+                let reached = self.reached.get(&meter).copied().unwrap_or(0);
+                position.insert(Position::after(app, tenant, meter, reached).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes on with the meters that an earlier link had too.
+    fn resume(&mut self, mut earlier: Self) {
+        for meter in earlier.meters {
+            self.reached.insert(meter, earlier.reached.get(&meter).copied().unwrap_or(0));
+        }
+        earlier.events.retain(|event| self.meters.contains(&event.meter));
+        earlier.positions.retain(|meter, _| self.meters.contains(meter));
+        self.sent = earlier.sent;
+        self.events = earlier.events;
+        self.positions = earlier.positions;
+    }
+
     fn shown(&self, totals: &Counts) -> MeterExport {
         let new = self.meters.iter().map(|&meter| (meter, self.new_units(totals, meter)));
         let mut unsent: Counts = new.collect();
@@ -93,7 +138,7 @@ impl Export {
             customer: self.customer.to_string(),
             sent: meters(&self.sent),
             unsent: meters(&unsent),
-            error: self.error.clone(),
+            error: self.error.clone().or_else(|| self.rejection.as_ref().map(Rejection::to_string)),
             next_at: self.next_at.to_string(),
         }
     }
@@ -118,6 +163,7 @@ async fn get(app: App, _: Operator, path: NamedTenant) -> Result<axum::Json<Mete
 struct Link {
     customer: Name,
     meters: Vec<Meter>,
+    apart: BTreeSet<Series>,
 }
 
 request_schemas!(Link = "PutMeterExport");
@@ -127,16 +173,18 @@ impl FromShape for Link {
         let customer = object.required("customer", |id| {
             id.about("The id of the customer at Stripe").example("cus_123").parsed(Name::parse)
         });
-        let words = Meter::ALL.map(|meter| (meter.name(), meter));
-        let meters = object.required("meters", |meters| {
+        let names: Vec<_> = Series::all().into_iter().map(Series::name).collect();
+        let words: Vec<_> = names.iter().map(String::as_str).zip(Series::all()).collect();
+        let series = object.required("meters", |meters| {
             let meters = meters
                 .about("Each needs a meter at Stripe whose event is named `skep_` and the meter");
             meters.list(1..=words.len(), |meter| meter.one_of(&words))
         });
-        let mut meters = meters?;
-        meters.sort();
-        meters.dedup();
-        Some(Self { customer: customer?, meters })
+        let mut series: BTreeSet<Series> = series?.into_iter().collect();
+        let meters = series.iter().filter(|it| it.urgency == Urgency::Normal).map(|it| it.meter);
+        let meters = meters.collect();
+        series.retain(|it| it.urgency != Urgency::Normal);
+        Some(Self { customer: customer?, meters, apart: series })
     }
 }
 
@@ -148,7 +196,14 @@ impl FromShape for Link {
 async fn put(app: App, operator: Operator, path: NamedTenant, body: Json<Link>) -> HttpResult {
     let write = operator.idempotent_write(body.digests);
     let Segments((tenant,)) = path?;
-    let Link { customer, meters } = &body.value;
+    let Link { customer, meters, apart } = &body.value;
+    for series in apart {
+        app.check_protocol(ProtocolRange::BOOKS)?;
+        if !meters.contains(&series.meter) {
+            let reason = format!("has {} without {}", series.name(), series.meter);
+            return Err(Problem::invalid("/meters", reason));
+        }
+    }
     meters.iter().try_for_each(|meter| app.check_protocol(meter.protocol()))?;
     let decide = || async {
         let totals = totals(&app, tenant).await?;
@@ -163,16 +218,16 @@ async fn put(app: App, operator: Operator, path: NamedTenant, body: Json<Link>) 
             meters: meters.clone(),
             error: None,
             next_at: clock::now(),
+            positions: BTreeMap::new(),
+            apart: apart.clone(),
+            rejection: None,
         };
         let earlier = Export::find(&app, tenant).await?;
         let version = earlier.as_ref().map_or(0, |(_, version)| *version);
-        if let Some((Export { reached, sent, mut events, meters: before, .. }, _)) = earlier {
-            for meter in before {
-                export.reached.insert(meter, reached.get(&meter).copied().unwrap_or(0));
-            }
-            events.retain(|event| meters.contains(&event.meter));
-            export = Export { sent, events, ..export };
+        if let Some((earlier, _)) = earlier {
+            export.resume(earlier);
         }
+        export.locate(&app, tenant).await?;
         Ok((replacing(&export, version)?, export.shown(&totals)))
     };
     let (written, shown) = app.commit_for_operator(tenant, &write, decide).await?;

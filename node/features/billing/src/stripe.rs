@@ -18,6 +18,8 @@ pub(crate) use meters::MeterEvent;
 
 /// The version of the `OpenAPI` document with which the tests check the requests.
 const VERSION: &str = "2024-04-10";
+/// The first version that has the paths under `/v2`.
+const VERSION_OF_V2: &str = "2024-09-30.acacia";
 const ATTEMPTS_MAX: u32 = 3;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -99,11 +101,12 @@ impl Client<'_> {
             .finish();
         let query =
             if key.is_none() && !form.is_empty() { format!("?{form}") } else { String::new() };
+        let version = if path.starts_with("/v2/") { VERSION_OF_V2 } else { VERSION };
         let mut request = Request {
             url: &format!("{}{path}{query}", self.account.api_base),
             headers: vec![
                 ("authorization", format!("Bearer {}", self.account.api_key)),
-                ("stripe-version", VERSION.to_owned()),
+                ("stripe-version", version.to_owned()),
             ],
             body: key.map(|_| form.into()),
             reads_body: true,

@@ -23,7 +23,7 @@ use crate::payments::Payment;
 use crate::provider::Provider;
 use crate::stripe::Client;
 use crate::stripe::events::Event;
-use crate::{gateway, methods, notices};
+use crate::{exports, gateway, methods, notices};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
 
@@ -95,6 +95,9 @@ async fn apply(
     event: &Event,
     call: &RequestInfo,
 ) -> Result<bool, Problem> {
+    if let Some(report) = event.meter_report() {
+        return exports::rejections::apply(app, stripe, &report).await;
+    }
     if let Some(setup) = event.setup() {
         return methods::save(app, &stripe.setup_intent(&setup).await?, call).await;
     }

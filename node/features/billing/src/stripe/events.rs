@@ -18,6 +18,8 @@ const FINAL_DECLINES: &str = "authentication_required incorrect_number lost_card
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Event {
+    #[serde(default)]
+    id: Value,
     #[serde(rename = "type")]
     pub(crate) kind: String,
     #[serde(default)]
@@ -34,14 +36,16 @@ pub(crate) struct Reversal {
 }
 
 impl Event {
+    /// Each endpoint at Stripe has its own secret, and thin events need an endpoint apart. Commas separate the secrets.
     pub(crate) fn read(
-        secret: &str,
+        secrets: &str,
         headers: &HeaderMap,
         body: &[u8],
         now: Time,
     ) -> Result<Self, Problem> {
         let header = headers.get("stripe-signature").and_then(|value| value.to_str().ok());
-        if !header.is_some_and(|header| is_signed(secret, header, body, now)) {
+        let mut secrets = secrets.split(',').map(str::trim).filter(|it| !it.is_empty());
+        if !header.is_some_and(|header| secrets.any(|it| is_signed(it, header, body, now))) {
             return Err(gateway::wrong_signature());
         }
         gateway::parse(body)
@@ -69,6 +73,12 @@ impl Event {
             intent: id_of(&object["payment_intent"]),
             ..Notice::default()
         })
+    }
+
+    /// Its id, if it reports invalid meter events.
+    pub(crate) fn meter_report(&self) -> Option<String> {
+        let kind = self.kind.strip_prefix("v1.billing.meter.")?;
+        id_of(&self.id).filter(|_| matches!(kind, "error_report_triggered" | "no_meter_found"))
     }
 
     /// The setup intent with which a payment method was saved.
