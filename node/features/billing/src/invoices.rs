@@ -118,12 +118,27 @@ async fn respond(
     query: billing::Query,
     headers: &HeaderMap,
 ) -> HttpResult {
-    let invoice = Invoice::of(tenant, &reports::invoice(app, tenant, query).await?.0);
+    let (invoice, _) = reports::invoice(app, tenant, query).await?;
+    show(app, tenant, &invoice, headers).await
+}
+
+/// An invoice as JSON, or as a page if the request prefers that.
+pub(crate) async fn show(
+    app: &App,
+    tenant: TenantId,
+    invoice: &billing::Invoice,
+    headers: &HeaderMap,
+) -> HttpResult {
+    let mut invoice = Invoice::of(tenant, invoice);
     if !web::headers::prefers(headers, "text/html") {
         return Ok(axum::Json(invoice).into_response());
     }
-    let (tenant, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
-    Ok(page::of(tenant.name.as_str(), &invoice))
+    // An invoice has no buyer until its shard keeps books.
+    if invoice.buyer.name.is_empty() {
+        let (tenant, _) = app.fetch(web::reads::tenant(tenant)).await?.value;
+        invoice.buyer.name = tenant.name.to_string();
+    }
+    Ok(page::of(&invoice))
 }
 
 /// All meters of an invoice's period by day, also those without a price

@@ -6,6 +6,7 @@ use web::operations::Operations;
 
 mod account;
 mod booking;
+mod books;
 mod collector;
 mod corrections;
 mod costs;
@@ -51,6 +52,7 @@ fn operations() -> Operations {
         .merge(subscription::operations())
         .merge(methods::operations())
         .merge(links::operations())
+        .merge(books::operations())
         .merge(terms::operations())
         .merge(corrections::operations())
         .merge(costs::operations())
