@@ -1,10 +1,11 @@
 //! `skep invoice`, `skep credit`, `skep payment` and `skep billing`: the money of a tenant.
 
 use client::billing::{Invoice, NewCredit, NewPayment};
-use client::{all_pages, new_idempotency_key};
+use client::{Client, all_pages, new_idempotency_key};
 
 use crate::Context;
 use crate::failure::Failure;
+use crate::money::Currency;
 use crate::output::Output;
 
 const DAY: &[&str] = &["date", "meter", "key_id", "quantity", "amount_micros"];
@@ -127,10 +128,7 @@ pub async fn invoice(command: InvoiceCommand, context: &Context) -> Result<(), F
     let output = context.output;
     let invoice = match command {
         InvoiceCommand::List => {
-            return print_all(
-                &all_pages(async |cursor| client.invoices(cursor).await).await?,
-                output,
-            );
+            return list(&client, output).await;
         }
         InvoiceCommand::Usage { id, line } => {
             return Ok(output.items(&client.invoice_usage(&id, line).await?.body.data, DAY)?);
@@ -155,7 +153,8 @@ pub async fn credit(command: CreditCommand, context: &Context) -> Result<(), Fai
         return Ok(output.json(&credits)?);
     }
     output.items(&credits.data, CREDIT)?;
-    output.note(&format!("the balance is {} USD", dollars(credits.balance_minor)));
+    let currency = Currency::of_cluster(&client).await?;
+    output.note(&format!("the balance is {}", currency.named(credits.balance_minor)));
     Ok(())
 }
 
@@ -200,37 +199,66 @@ pub async fn run(command: BillingCommand, context: &Context) -> Result<(), Failu
     Ok(())
 }
 
-fn print_all(invoices: &[Invoice], output: Output) -> Result<(), Failure> {
+async fn list(client: &Client, output: Output) -> Result<(), Failure> {
+    let invoices = all_pages(async |cursor| client.invoices(cursor).await).await?;
     if output.is_json() {
         return Ok(invoices.iter().try_for_each(|invoice| output.json(invoice))?);
     }
+    let currency = Currency::of_cluster(client).await?;
     let rows = invoices.iter().map(|it| {
-        vec![it.id.clone(), it.period.clone(), it.status.clone(), dollars(it.total.amount_minor)]
+        vec![
+            it.id.clone(),
+            it.period.clone(),
+            it.status.clone(),
+            currency.amount(it.total.amount_minor),
+            currency.amount(it.tax_minor),
+            currency.amount(due_minor(it)),
+            it.number.clone().unwrap_or_default(),
+        ]
     });
-    Ok(output.table(&["ID", "PERIOD", "STATUS", "USD"], rows.collect())?)
+    let header = ["ID", "PERIOD", "STATUS", currency.0.as_str(), "TAX", "DUE", "NUMBER"];
+    Ok(output.table(&header, rows.collect())?)
 }
 
-fn print(invoice: &Invoice, output: Output) -> Result<(), Failure> {
+pub(crate) fn print(invoice: &Invoice, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(output.json(invoice)?);
     }
+    let currency = Currency(invoice.total.currency.clone());
     let lines = invoice.lines.iter().enumerate().map(|(number, line)| {
         vec![
             number.to_string(),
             line.meter.clone(),
             line.quantity.to_string(),
-            dollars(line.amount_minor),
+            currency.amount(line.amount_minor),
         ]
     });
-    let sum =
-        |name: &str, cents| vec![String::new(), name.to_owned(), String::new(), dollars(cents)];
-    let sums =
-        [sum("paid by credits", invoice.credit_minor), sum("total", invoice.total.amount_minor)];
-    output.table(&["LINE", "METER", "QUANTITY", "USD"], lines.chain(sums).collect())?;
+    let sum = |name: &str, minor| {
+        vec![String::new(), name.to_owned(), String::new(), currency.amount(minor)]
+    };
+    let mut rows: Vec<_> = lines.collect();
+    if invoice.tax_percent > 0.0 {
+        rows.push(sum(&format!("tax {} %", invoice.tax_percent), invoice.tax_minor));
+    }
+    rows.push(sum("paid by credits", invoice.credit_minor));
+    rows.push(sum("total", invoice.total.amount_minor));
+    if invoice.status != "draft" {
+        rows.push(sum("due", due_minor(invoice)));
+    }
+    output.table(&["LINE", "METER", "QUANTITY", currency.0.as_str()], rows)?;
     output.note(&format!("{} for {} is {}", invoice.id, invoice.period, invoice.status));
+    if let Some(number) = &invoice.number {
+        let due = invoice.due_at.as_ref().map(|at| format!(", and its due date {at}"));
+        output.note(&format!("its number is {number}{}", due.unwrap_or_default()));
+    }
     Ok(())
 }
 
-fn dollars(cents: u64) -> String {
-    format!("{}.{:02}", cents / 100, cents % 100)
+/// Nodes of earlier releases send no `due_minor`. Their open invoices are due in full.
+fn due_minor(invoice: &Invoice) -> u64 {
+    if invoice.status == "open" && invoice.due_minor == 0 {
+        invoice.total.amount_minor
+    } else {
+        invoice.due_minor
+    }
 }

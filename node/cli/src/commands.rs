@@ -5,10 +5,11 @@ use futures::future::LocalBoxFuture;
 
 use crate::failure::Failure;
 use crate::{
-    Context, analysis, anonymize, audit, billing, collection, dataset, documents, email, erasure,
-    events, export, extract, feedback, file, group, incident, init, job, key, limits, mbom, mcp,
-    model, operator_key, outbox, password, pipeline, plan, proxy, quarantine, role, scan, schedule,
-    search, second_factor, session, sign_in_rules, sso, tenant, usage, user, watch, webhook,
+    Context, account, analysis, anonymize, audit, billing, books, collection, dataset, documents,
+    email, erasure, events, export, extract, feedback, file, group, incident, init, job, key,
+    limits, mbom, mcp, model, operator_key, outbox, password, pipeline, plan, proxy, quarantine,
+    role, scan, schedule, search, second_factor, session, sign_in_rules, sso, tenant, usage, user,
+    watch, webhook,
 };
 
 // A doc comment here would replace the description of the binary.
@@ -68,6 +69,12 @@ pub enum Command {
     /// Erase documents or a user from all nodes, with a certificate
     #[command(subcommand)]
     Erasure(erasure::Command),
+    /// Choose a plan, save a payment method, and show the debts
+    #[command(subcommand)]
+    Account(account::Command),
+    /// Keep the books of all customers (operator)
+    #[command(subcommand)]
+    Books(books::Command),
     /// Show invoices and the usage behind them
     #[command(subcommand)]
     Invoice(billing::InvoiceCommand),
@@ -184,6 +191,8 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Webhook(command) => webhook::run(command, context).await,
         Command::Collection(command) => collection::run(command, context).await,
         Command::Erasure(command) => erasure::run(command, context).await,
+        Command::Account(command) => account::run(command, context).await,
+        Command::Books(command) => books::run(command, &context.for_operator()).await,
         Command::Invoice(command) => billing::invoice(command, context).await,
         Command::Credit(command) => billing::credit(command, context).await,
         Command::Payment(command) => billing::payment(command, context).await,

@@ -5,6 +5,7 @@ use client::keys::{Key, NewKey, WithAddresses, WithMaker};
 use crate::Context;
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::terms::LimitValue;
 
 const PAGE: u32 = 1_000;
 
@@ -37,11 +38,21 @@ pub enum Command {
         #[arg(long, env = "SKEP_OVERLAP", value_name = "SECONDS", default_value_t = 0)]
         overlap: u64,
     },
+    /// Change the money that a key may spend in a calendar month
+    Budget(Budget),
     /// Revoke a key on every node
     Revoke {
         /// The key's number
         key_id: u64,
     },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Budget {
+    /// The key's number
+    key_id: u64,
+    /// The amount in cents, or `unlimited`
+    cents: LimitValue,
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
@@ -75,6 +86,10 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
                 _ => format!("key {key_id} ends in {overlap} s"),
             });
             Ok(())
+        }
+        Command::Budget(Budget { key_id, cents }) => {
+            let budget = client.set_key_budget(key_id, cents.limit()).await?.body;
+            Ok(context.output.items(&[budget], &["key_id", "budget"])?)
         }
         Command::Revoke { key_id } => {
             client.revoke_key(key_id).await?;

@@ -1,10 +1,12 @@
 //! The commands that work through the client.
 
 mod access;
+pub mod account;
 pub mod analysis;
 pub mod anonymize;
 pub mod audit;
 pub mod billing;
+pub mod books;
 pub mod cluster;
 pub mod collection;
 pub mod commands;
@@ -26,6 +28,7 @@ pub mod limits;
 pub mod mbom;
 pub mod mcp;
 pub mod model;
+mod money;
 pub mod operator_key;
 pub mod outbox;
 pub mod password;

@@ -8,6 +8,7 @@ use client::{Client, all_pages};
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::money::Currency;
 use crate::output::Output;
 use crate::{Context, input};
 
@@ -27,7 +28,6 @@ const SUMMARY: &[&str] = &[
 const STEP: &[&str] =
     &["step", "status", "total", "done", "failed", "quarantined", "partly_read", "error"];
 const DEFINITION_BYTES_MAX: u64 = 1 << 20;
-const MICROS_PER_DOLLAR: f64 = 1e6;
 const POLL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Subcommand)]
@@ -228,7 +228,7 @@ async fn show(
     }
     output.items(&[&run], &[RUN, &["estimated_end_at"]].concat())?;
     if !output.is_json() {
-        print_details(&run, output)?;
+        print_details(&run, &Currency::of_cluster(client).await?, output)?;
     }
     if wait.wait && run.status != RunStatus::Completed {
         return Err(Failure::failed(format!("the run {} has not completed", run.id)));
@@ -237,7 +237,7 @@ async fn show(
 }
 
 /// Prints the steps, the summary and the error of a run as tables.
-fn print_details(run: &PipelineRun, output: Output) -> Result<(), Failure> {
+fn print_details(run: &PipelineRun, currency: &Currency, output: Output) -> Result<(), Failure> {
     let rows = run.steps.iter().map(|step| {
         let mut row = json!(step.counts);
         row["step"] = json!(step.name);
@@ -246,9 +246,9 @@ fn print_details(run: &PipelineRun, output: Output) -> Result<(), Failure> {
         row
     });
     output.items(&rows.collect::<Vec<_>>(), STEP)?;
-    let dollars = run.summary.cost_micros as f64 / MICROS_PER_DOLLAR;
+    let cost = api::whole_units(run.summary.cost_micros, &currency.0);
     let mut summary = json!(run.summary);
-    summary["cost"] = json!(format!("${dollars:.4}"));
+    summary["cost"] = json!(currency.label(&format!("{cost:.4}")));
     output.items(&[summary], SUMMARY)?;
     if run.error.is_some() {
         output.items(&[run], &["error"])?;

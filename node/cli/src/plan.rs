@@ -10,6 +10,7 @@ use protocol::plans::{LIMITS, Limit};
 use serde_json::{Map, Value};
 
 use crate::failure::{Exit, Failure};
+use crate::money::Currency;
 use crate::output::Output;
 use crate::terms::{LimitFlags, LimitValue, shown, word, words};
 use crate::{Context, input};
@@ -38,7 +39,7 @@ pub struct Set {
     /// it has a `version`, as `plan get -o json` prints it, only that version is changed
     #[arg(long, env = "SKEP_FILE", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Price of one document in millionths of a US dollar
+    /// Price of one document; 10000 are a cent
     #[arg(long, env = "SKEP_UNIT_PRICE_MICROS", value_name = "N")]
     unit_price_micros: Option<u64>,
     /// Price of a document with a cached result, at most the other price
@@ -70,8 +71,10 @@ pub struct Set {
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match command {
-        Command::List => print_all(&client.plans().await?.body.data, context.output),
-        Command::Get { name } => print(&client.plan_details(&name).await?.body, context.output),
+        Command::List => print_all(&client.plans().await?.body.data, &client, context.output).await,
+        Command::Get { name } => {
+            print(&client.plan_details(&name).await?.body, &client, context.output).await
+        }
         Command::Set(set) => {
             let Set { name, file, .. } = &*set;
             let name = name.clone();
@@ -92,7 +95,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             let terms = Value::Object(base.terms);
             let idempotency = client::new_idempotency_key();
             client.put_plan(&name, &terms, base.if_version, &idempotency).await?;
-            print(&client.plan_details(&name).await?.body, context.output)
+            print(&client.plan_details(&name).await?.body, &client, context.output).await
         }
     }
 }
@@ -165,13 +168,14 @@ fn from_file(name: &str, text: &str) -> Result<Base, Failure> {
     Ok(Base::of(shown))
 }
 
-fn print_all(plans: &[Plan], output: Output) -> Result<(), Failure> {
+async fn print_all(plans: &[Plan], client: &Client, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(plans.iter().try_for_each(|plan| output.json(plan))?);
     }
+    let currency = Currency::of_cluster(client).await?;
     let rows = plans.iter().map(|plan| {
         let Limits { rate, key_rate, per_month, .. } = plan.limits;
-        let price = dollars(plan.unit_price_micros);
+        let price = currency.price(plan.unit_price_micros);
         let days = plan.trial_days.map(|days| days.to_string()).unwrap_or_default();
         let limits = [rate, key_rate, per_month].map(shown);
         let [rate, key_rate, per_month] = limits;
@@ -182,14 +186,14 @@ fn print_all(plans: &[Plan], output: Output) -> Result<(), Failure> {
     Ok(output.table(&header, rows.collect())?)
 }
 
-fn print(plan: &PlanDetails, output: Output) -> Result<(), Failure> {
+async fn print(plan: &PlanDetails, client: &Client, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(output.json(plan)?);
     }
-    Ok(output.table(&["FIELD", "VALUE"], fields(plan))?)
+    Ok(output.table(&["FIELD", "VALUE"], fields(plan, &Currency::of_cluster(client).await?))?)
 }
 
-fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
+fn fields(details: &PlanDetails, currency: &Currency) -> Vec<Vec<String>> {
     let plan = &details.plan;
     let listed = |words: &[String]| {
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
@@ -203,8 +207,8 @@ fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
     let first = [("name", plan.name.clone()), ("version", plan.version.to_string())];
     let last = [
         ("shadow", listed(&plan.limits.shadow)),
-        ("unit price", dollars(plan.unit_price_micros)),
-        ("cached price", dollars(plan.cached_price_micros)),
+        ("unit price", currency.price(plan.unit_price_micros)),
+        ("cached price", currency.price(plan.cached_price_micros)),
         ("features", listed(&plan.features)),
         ("disabled_features", listed(&details.disabled_features)),
         ("trial_days", shown(plan.trial_days.map(u64::from))),
@@ -213,17 +217,18 @@ fn fields(details: &PlanDetails) -> Vec<Vec<String>> {
     ];
     let rows = first.into_iter().chain(LIMITS.iter().map(limit)).chain(last);
     let rows = rows.map(|(name, value)| vec![name.to_owned(), value]);
-    rows.chain(prices(&details.pricing)).collect()
+    rows.chain(prices(&details.pricing, currency)).collect()
 }
 
 /// One row for each price that a plan has besides its unit price.
-fn prices(pricing: &Pricing) -> impl Iterator<Item = Vec<String>> {
-    let base = pricing.base_minor.map(|cents| vec!["base fee".to_owned(), dollars(cents * 10_000)]);
+pub(crate) fn prices(pricing: &Pricing, currency: &Currency) -> Vec<Vec<String>> {
+    let base =
+        pricing.base_minor.map(|cents| vec!["base fee".to_owned(), currency.price(cents * 10_000)]);
     let percent = |(name, percent)| vec![format!("priority {name}"), format!("{percent} %")];
     let meters = pricing.prices.iter().map(|(meter, price)| {
         let tiers = price.tiers.iter().map(|tier| {
             let end = tier.up_to.map(|last| format!(" up to {last}")).unwrap_or_default();
-            format!(", {}{end}", dollars(tier.unit_micros))
+            format!(", {}{end}", currency.price(tier.unit_micros))
         });
         let tiers: String = tiers.collect();
         vec![
@@ -231,14 +236,7 @@ fn prices(pricing: &Pricing) -> impl Iterator<Item = Vec<String>> {
             format!("{} included{tiers}, limit {}", price.included, shown(price.limit)),
         ]
     });
-    base.into_iter().chain(pricing.priority_percent.iter().map(percent)).chain(meters)
-}
-
-/// Millionths of a dollar as dollars, with all digits.
-fn dollars(micros: u64) -> String {
-    let text = format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
-    let kept = text.trim_end_matches('0').len().max(text.len() - 4);
-    format!("${}", &text[..kept])
+    base.into_iter().chain(pricing.priority_percent.iter().map(percent)).chain(meters).collect()
 }
 
 #[cfg(test)]
@@ -326,11 +324,5 @@ mod tests {
         ] {
             assert_eq!(Value::Object(given(&flags)), wanted);
         }
-    }
-
-    #[test]
-    fn prices_are_shown_to_the_last_digit() {
-        let shown = [0, 2_000, 10_000, 1_500_000, 1, 123_456_789].map(dollars);
-        assert_eq!(shown, ["$0.00", "$0.002", "$0.01", "$1.50", "$0.000001", "$123.456789"]);
     }
 }

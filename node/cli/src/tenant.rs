@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::Context;
 use crate::failure::{Exit, Failure};
+use crate::money::Currency;
 use crate::output::Output;
 use crate::terms::{LimitFlags, word, words};
 
@@ -226,12 +227,28 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
         Command::Config(command) => config::run(command, &client, context.output).await,
         Command::Flag(command) => flag::run(command, &client, context.output).await,
-        Command::Delete { id } => {
-            client.delete_tenant(&id).await?;
-            context.output.note(&format!("tenant {id} is gone on every node"));
-            Ok(())
-        }
+        Command::Delete { id } => delete(&id, &client, context.output).await,
     }
+}
+
+async fn delete(id: &str, client: &Client, output: Output) -> Result<(), Failure> {
+    let balance = client.delete_tenant_with_balance(id).await?.body;
+    output.note(&format!("tenant {id} is gone on every node"));
+    if balance.open_minor.or(balance.prepaid_minor).is_none() {
+        return Ok(());
+    }
+    // The tenant is deleted, so the command must not fail any more.
+    let currency = Currency::of_cluster(client).await.ok();
+    let named = |minor: u64| {
+        currency.as_ref().map_or_else(|| format!("{minor} cents"), |it| it.named(minor))
+    };
+    if let Some(open) = balance.open_minor.map(named) {
+        output.note(&format!("it still owes {open}: skep books invoices --customer {id}"));
+    }
+    if let Some(prepaid) = balance.prepaid_minor.map(named) {
+        output.note(&format!("it has a balance of {prepaid}: skep books payments --customer {id}"));
+    }
+    Ok(())
 }
 
 /// Overrides that lift every limit of a plan.

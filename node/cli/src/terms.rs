@@ -13,6 +13,15 @@ pub(super) enum LimitValue {
     Limit(u64),
 }
 
+impl LimitValue {
+    pub(super) fn limit(self) -> Option<u64> {
+        match self {
+            Self::Unlimited => None,
+            Self::Limit(limit) => Some(limit),
+        }
+    }
+}
+
 impl FromStr for LimitValue {
     type Err = &'static str;
 

@@ -1,13 +1,13 @@
 //! `skep usage`: what a tenant has used, by month and by day.
 
+use client::Client;
 use client::usage::{Usage, UsageDays};
+use protocol::billing::CURRENCY;
 
 use crate::Context;
 use crate::failure::Failure;
+use crate::money::Currency;
 use crate::output::Output;
-
-/// Millionths of a dollar in a dollar.
-const DOLLAR_MICROS: f64 = 1_000_000.0;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -50,7 +50,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         Some(Command::Days { month, by }) => {
             let days = client.usage_days(month.as_deref(), by.as_deref()).await?.body;
-            print_days(&days, context.output)
+            print_days(&days, &client, context.output).await
         }
     }
 }
@@ -60,23 +60,25 @@ fn print(usage: &Usage, output: Output) -> Result<(), Failure> {
         return Ok(output.json(usage)?);
     }
     let left = |left: u64| left.to_string();
-    let cost = usage.cost.as_ref().map_or(0.0, |cost| cost.amount_minor as f64 / 100.0);
+    let cost = usage.cost.as_ref();
+    let currency = Currency(cost.map_or(CURRENCY, |cost| cost.currency.as_str()).to_owned());
     let row = vec![
         usage.total_calls.to_string(),
         usage.documents_scanned.to_string(),
         usage.documents_cached.to_string(),
         usage.tokens_processed.to_string(),
-        format!("{cost:.2}"),
+        currency.amount(cost.map_or(0, |cost| cost.amount_minor.unsigned_abs())),
         usage.quota_remaining.map_or_else(|| "unlimited".to_owned(), left),
     ];
-    let header = ["CALLS", "DOCUMENTS", "CACHED", "WORDS", "USD", "DOCUMENTS LEFT"];
+    let header = ["CALLS", "DOCUMENTS", "CACHED", "WORDS", currency.0.as_str(), "DOCUMENTS LEFT"];
     Ok(output.table(&header, vec![row])?)
 }
 
-fn print_days(days: &UsageDays, output: Output) -> Result<(), Failure> {
+async fn print_days(days: &UsageDays, client: &Client, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(output.json(days)?);
     }
+    let currency = Currency::of_cluster(client).await?;
     let rows = days.data.iter().map(|day| {
         let key = day.key_id.map_or_else(|| "others".to_owned(), |key| key.to_string());
         let part = match days.by.as_deref() {
@@ -90,11 +92,12 @@ fn print_days(days: &UsageDays, output: Output) -> Result<(), Failure> {
             day.documents.to_string(),
             day.cached.to_string(),
             day.refused.to_string(),
-            format!("{:.2}", day.cost_micros as f64 / DOLLAR_MICROS),
+            format!("{:.2}", api::whole_units(day.cost_micros, &currency.0)),
         ]
     });
     let by = days.by.as_deref().unwrap_or_default().to_uppercase();
-    let header = ["DATE", by.as_str(), "CALLS", "DOCUMENTS", "CACHED", "REFUSED", "USD"];
+    let header =
+        ["DATE", by.as_str(), "CALLS", "DOCUMENTS", "CACHED", "REFUSED", currency.0.as_str()];
     output.table(&header, rows.collect())?;
     output.note(&format!("counted from {}", days.counted_from));
     Ok(())

@@ -17,7 +17,7 @@ const GROUPS: [(&str, &[&str]); 11] = [
     ("Background work", &["job", "pipeline", "run", "schedule", "events", "webhook", "outbox"]),
     ("Other programs", &["mcp", "proxy"]),
     ("Accounts", &["tenant", "plan", "key", "limits", "usage", "audit", "export"]),
-    ("Money", &["invoice", "credit", "payment", "billing"]),
+    ("Money", &["account", "invoice", "credit", "payment", "billing", "books"]),
     ("People", &["user", "group", "role", "sso", "sign-in-rules"]),
     ("Signing in", &["signup", "login", "logout", "session", "password", "email", "second-factor"]),
     (

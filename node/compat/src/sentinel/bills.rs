@@ -158,7 +158,7 @@ async fn invoice(
     let found = found.ok_or_else(Problem::not_found)?;
     let mut all = invoices(&app, tenant.id).await?;
     all.push(reports::invoice(&app, tenant.id, account::Query::Upcoming(None)).await?.0);
-    all.retain(|it| it.month == found.0 && !matches!(it.status, Status::Void { .. }));
+    all.retain(|it| it.month == found.0 && it.status != Status::Void);
     let lines = || all.iter().flat_map(|it| &it.lines);
     let total: u64 = lines().map(|line| line.amount_minor).sum();
     let base: u64 =

@@ -76,6 +76,10 @@ fn of_problem(problem: &Problem) -> Option<String> {
     }
     let hint = if problem.status == 401 {
         GIVE_A_KEY
+    } else if problem.code == "trial_expired" {
+        "choose a plan to go on:\nskep account plans"
+    } else if problem.code == "tenant_suspended" {
+        "pay the overdue invoices, or ask the operator if there are none:\nskep account show"
     } else if problem.detail.to_lowercase().contains("x-tenant-id") {
         "an operator's key acts for a tenant: name it with --tenant"
     } else if (problem.status == 504 || problem.code == "no_leader")
