@@ -17,6 +17,8 @@ pub struct Payments {
     /// Names of plans, with commas.
     pub plans: String,
     pub export_every_s: u32,
+    /// Whether `/metrics` has the sums of the books. It needs no credential, so the operator must ask for that.
+    pub metrics: bool,
 }
 
 /// The kind of the provider.

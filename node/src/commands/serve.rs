@@ -12,6 +12,7 @@ use base::metrics::metrics;
 use cli::failure::{Exit, Failure};
 use cluster::autoscale::Monitor;
 use cluster::cluster_metrics::ClusterState;
+use cluster::cluster_metrics::books::BooksState;
 use cluster::ready::NodeStatus;
 use config::certificates::Files;
 use config::{Config, LogFormat, Remarks};
@@ -272,7 +273,7 @@ fn failure(error: BootError) -> Failure {
 pub(super) fn app_of(node: &boot::Node, data: &Path) -> Result<(App, Option<Tls>), Failure> {
     let boot::Node { config, system, backups, transport, .. } = node;
     let monitor = Monitor::start(data);
-    let metrics = metrics_of(system, transport, monitor.clone());
+    let metrics = metrics_of(config, system, transport, monitor.clone());
     let metrics = metrics.map_err(|error| Failure::failed(error.to_string()))?;
     let tls = Tls::start(&config.http.tls, &metrics);
     let tls = tls.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
@@ -414,6 +415,7 @@ fn not_the_node(node: &boot::Node, data: &Path, reason: Reason) -> Result<End, F
 }
 
 fn metrics_of(
+    config: &Config,
     system: &System,
     transport: &ClusterTransport,
     monitor: Monitor,
@@ -424,6 +426,9 @@ fn metrics_of(
     }
     let cluster_state = ClusterState::new(system.clone(), transport.clone(), monitor)?;
     http_metrics.register(Box::new(cluster_state))?;
+    if config.payments.metrics {
+        http_metrics.register(Box::new(BooksState::new(system.clone())?))?;
+    }
     Ok(http_metrics)
 }
 

@@ -1,7 +1,7 @@
 //! Metrics of the cluster's state, read at each scrape. Invariant: each scrape fills its own set of metrics, so
 //! that scrapes at the same time do not mix.
 
-mod books;
+pub mod books;
 pub(super) mod members;
 mod storage;
 
@@ -13,7 +13,6 @@ use prometheus::{GaugeVec, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use protocol::jobs::{Priority, TaskState};
 
 use crate::autoscale::{Gauges, Monitor};
-use books::Books;
 use members::Members;
 use storage::Storage;
 
@@ -37,7 +36,6 @@ struct Figures {
     log: IntGaugeVec,
     standby: GaugeVec,
     storage: Storage,
-    books: Books,
     members: Members,
     load: Gauges,
     mailbox: IntGaugeVec,
@@ -82,7 +80,6 @@ impl Figures {
                 &["region"],
             )?,
             storage: Storage::new()?,
-            books: Books::new()?,
             members: Members::new()?,
             load: Gauges::new()?,
             mailbox: by("mailbox_depth", "Waiting messages, by owned shard", "group")?,
@@ -124,7 +121,6 @@ impl Figures {
             &self.cache,
             &self.refused,
         ]);
-        all.extend(self.books.all());
         all.extend(self.members.all());
         all.extend(self.load.all());
         all
@@ -133,7 +129,6 @@ impl Figures {
     fn fill(&self, system: &System, transport: &ClusterTransport) {
         self.storage.fill(system);
         self.cache.set(system.cache.bytes() as i64);
-        self.books.fill(system);
         self.members.fill(system, transport);
         let mut outstanding = 0;
         for group in system.host.groups() {

@@ -1,22 +1,51 @@
 //! Metrics of the operator's books. Only the owner of a shard counts it, so the sum over all nodes is that of the cluster.
 
 use actors::System;
-use prometheus::core::Collector;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, IntGaugeVec, Opts};
 use protocol::billing::books::{self, Summary};
 use protocol::billing::{Query, Report};
 use protocol::{CommandTime, TenantId};
 
+/// Adds up the books at each scrape.
 #[derive(Debug)]
-pub(super) struct Books {
+pub struct BooksState {
+    system: System,
+    /// Describes the metrics to the registry; it is never filled.
+    described: Figures,
+}
+
+#[derive(Debug)]
+struct Figures {
     amounts: IntGaugeVec,
     customers: IntGauge,
     suspended: IntGauge,
     overdue: IntGauge,
 }
 
-impl Books {
-    pub(super) fn new() -> Result<Self, prometheus::Error> {
+impl BooksState {
+    pub fn new(system: System) -> Result<Self, prometheus::Error> {
+        Ok(Self { system, described: Figures::new()? })
+    }
+}
+
+impl Collector for BooksState {
+    fn desc(&self) -> Vec<&Desc> {
+        self.described.all().into_iter().flat_map(Collector::desc).collect()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        // The names are constants, and `described` was made with the same ones.
+        let figures =
+            Figures::new().unwrap_or_else(|error| unreachable!("invalid metric: {error}"));
+        figures.fill(&self.system);
+        figures.all().into_iter().flat_map(Collector::collect).collect()
+    }
+}
+
+impl Figures {
+    fn new() -> Result<Self, prometheus::Error> {
         let amounts = Opts::new("books_amount_minor", "Sums of the books of owned shards");
         Ok(Self {
             amounts: IntGaugeVec::new(amounts, &["kind", "currency"])?,
@@ -29,11 +58,11 @@ impl Books {
         })
     }
 
-    pub(super) fn all(&self) -> [&dyn Collector; 4] {
+    fn all(&self) -> [&dyn Collector; 4] {
         [&self.amounts, &self.customers, &self.suspended, &self.overdue]
     }
 
-    pub(super) fn fill(&self, system: &System) {
+    fn fill(&self, system: &System) {
         let balance = of_owned_shards(system).balance;
         let currency = system.router.terms().currency;
         let set = |kind: &str, minor: u64| {
