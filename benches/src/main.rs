@@ -5,6 +5,7 @@
 mod anomalies;
 mod answer;
 mod bare;
+mod books;
 mod cache;
 mod checkpoints;
 mod claims;
@@ -102,6 +103,8 @@ enum Command {
     Cache(cache::Plan),
     /// Cost of many tenants and keys: creation, memory, decisions, restarts
     Scale(scale::Plan),
+    /// The time in which one command lists the overdue invoices of 10,000 tenants
+    Books(books::Plan),
     /// State of one Raft group on disk: all of it, changes, and a start
     Checkpoints(checkpoints::Plan),
     /// Millions of finished jobs or audit records on one node: memory, start, reads, admissions
@@ -197,6 +200,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Sessions(plan) => sessions::run(&plan).await,
         Command::Cache(plan) => cache::run(&plan).await,
         Command::Scale(plan) => scale::run(&plan).await,
+        Command::Books(plan) => Box::pin(books::run(&plan)).await,
         Command::History(plan) => history::run(&plan).await,
         Command::HistoryWriter(arguments) => history::writer::run(arguments).await,
         Command::Anomalies(plan) => {

@@ -10,6 +10,7 @@ use tests::raw::{Request, Response};
 
 use crate::stage::{Account, account, call, eventually, operator, same, text};
 
+mod books;
 mod failover;
 mod invoices;
 mod meters;
