@@ -4,7 +4,7 @@ import { ROUTES } from './routes.js';
 import { signal } from './vendor.js';
 
 /** Routes that belong to one tenant: an operator names it in `X-Tenant-Id`. */
-const OF_A_TENANT = /^\/v1\/(?!tenants|plans|models)/u;
+const OF_A_TENANT = /^\/v1\/(?!tenants|plans|models|books)/u;
 /** This file is at `console/DIGEST/api.js` below the root of the API, also behind a proxy with a prefix. */
 export const ROOT = new URL('../../', import.meta.url);
 

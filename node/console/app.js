@@ -22,20 +22,21 @@ import {
   watchCluster,
 } from './api.js';
 import { Palette, entryFor } from './palette.js';
-import { Copy, Pending, Wrong, ask, html, notice, open, some, tell } from './parts.js';
+import { Copy, Pending, Wrong, ask, html, loadCurrency, notice, open, some, tell, useData } from './parts.js';
 import { inPlainWords } from './plain.js';
 import { askForSession, offerSession, takeTicket } from './tabs.js';
 import { render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /**
  * Pages by name. `scope` is the right that a tenant's key or user needs, and `credential` the field that the session
- * must have. Only operators see those of `operator`. Their rail has no room for `minor` pages, which they open from Jobs
- * or Analyses.
+ * must have. Only operators see those of `operator`. Their rail has no room for `minor` pages, which they open from Jobs,
+ * Analyses or a tenant.
  */
 const PAGES = {
   cluster: { title: 'Cluster', group: 'operator' },
   tenants: { title: 'Tenants', group: 'operator' },
   plans: { title: 'Plans', group: 'operator' },
+  books: { title: 'Books', group: 'operator' },
   models: { title: 'Models', group: 'operator' },
   audit: { title: 'Audit', group: 'operator', scope: 'audit:read' },
   backups: { title: 'Backups', group: 'operator' },
@@ -56,7 +57,7 @@ const PAGES = {
   events: { title: 'Events', group: 'tenant', scope: 'jobs:read', minor: true },
   webhooks: { title: 'Webhooks', group: 'tenant', scope: 'jobs:read' },
   usage: { title: 'Usage and limits', group: 'tenant', scope: 'usage:read' },
-  billing: { title: 'Billing', group: 'tenant', scope: 'usage:read' },
+  billing: { title: 'Billing', group: 'tenant', scope: 'usage:read', minor: true },
   keys: { title: 'Keys', group: 'tenant', scope: 'keys:read' },
   users: { title: 'Users', group: 'tenant', scope: 'keys:read' },
   protection: { title: 'Data protection', group: 'tenant', scope: 'documents:read' },
@@ -78,6 +79,8 @@ const CHORDS = {
 const BLOCKS = ['documents', 'analyses', 'usage'];
 /** Pages that show the cluster map as it changes. */
 const WATCHING = ['cluster', 'jobs'];
+/** Pages that show amounts. */
+const PRICED = ['tenants', 'plans', 'books', 'pipelines', 'usage', 'billing'];
 const PLAIN_MENU = ['documents', 'search', 'account'];
 
 /** A role that reads no documents was made for its other pages, so it keeps them. */
@@ -97,6 +100,8 @@ const mine = () => [
 ];
 function home() {
   if (session.value.operator) return 'cluster';
+  const isLockedOut = ['suspended', 'expired'].includes(session.value.tenant.status);
+  if (isLockedOut && may(PAGES.billing.scope) && may('keys:write')) return 'billing';
   if (session.value.tokens && may(PAGES.documents.scope)) return 'documents';
   return pagesOf('tenant')[0]?.[0] ?? 'quickstart';
 }
@@ -223,6 +228,7 @@ async function missing(name, error) {
 
 function Page({ name, rest }) {
   const Shown = loaded.value[name];
+  useData((abort) => PRICED.includes(name) && loadCurrency(abort), [name]);
   useEffect(() => {
     if (!Shown) load(name).catch((error) => missing(name, error));
   }, [name]);

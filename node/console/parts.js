@@ -1,5 +1,5 @@
 // What every page is made with: elements, figures, states, dialogs, downloads, and the words for findings.
-import { Problem, ROOT, Unreachable, isPlain } from './api.js';
+import { Problem, ROOT, Unreachable, call, isPlain, may, session } from './api.js';
 import { h as create, htm, render, signal, useEffect, useRef, useState } from './vendor.js';
 
 /** Elements. `vars` are custom properties: the policy of the page forbids styles in attributes. */
@@ -19,8 +19,6 @@ const whole = new Intl.NumberFormat('en');
 export const n = (value) => whole.format(Math.round(value));
 /** A number with its noun, such as `1 task` or `3 tasks`. */
 export const some = (value, noun) => `${n(value)} ${noun}${value === 1 ? '' : 's'}`;
-const cents = new Intl.NumberFormat('en', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
-export const money = (minor) => `$${cents.format(minor / 100)}`;
 const two = (value) => String(value).padStart(2, '0');
 /** A time of day where the user is, with tenths of a second if asked. */
 export const clock = (time, tenths = false) => {
@@ -56,6 +54,29 @@ export const bytes = (value) => {
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(Math.max(1, value)) / 3));
   return `${(value / 1_000 ** power).toFixed(power && value / 1_000 ** power < 100 ? 1 : 0)} ${UNITS[power]}`;
 };
+
+/** The currency of the cluster: `{ code, decimals, rounded, exact }`, or null until it is known. */
+export const currency = signal(null);
+export function setCurrency({ currency: code, decimals }) {
+  const format = (more) =>
+    new Intl.NumberFormat('en', { style: 'currency', currency: code, minimumFractionDigits: decimals, maximumFractionDigits: decimals + more });
+  if (code !== currency.value?.code) currency.value = { code, decimals, rounded: format(0), exact: format(4) };
+}
+export async function loadCurrency(abort) {
+  if (may('usage:read')) setCurrency(await call(session.value.operator ? 'terms' : 'account', { abort, once: true }).catch(withoutBooks));
+}
+/** Stands in for the account while an upgrade has not begun the books. Until then a cluster has dollars. */
+export function withoutBooks(problem) {
+  if (!problem.detail?.startsWith('protocol version')) throw problem;
+  return { currency: 'USD', decimals: 2 };
+}
+export const money = (minor) => currency.value?.rounded.format(minor / 10 ** currency.value.decimals) ?? '…';
+/** The minor unit in words. */
+export function minorUnits() {
+  const { code, decimals } = currency.value ?? {};
+  if (['USD', 'EUR'].includes(code)) return 'cents';
+  return decimals ? `hundredths of ${code}` : (code ?? 'minor units');
+}
 
 /** A quantity with an end. Each part is `[share, class]`; `label` says the same in words. */
 export const Bar = ({

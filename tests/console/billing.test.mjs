@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { axe, browser, start } from './cluster.mjs';
-import { faultsOf } from './faults.mjs';
+import { browser, start } from './cluster.mjs';
+import { hasFact, hasRow, isFaultless, part, post, press, send } from './forms.mjs';
 import { NASTY, linkOf, openIn } from './tabs.mjs';
 
 const SECRET = 'secret of the test gateway';
@@ -18,35 +18,14 @@ let withoutProvider;
 let chromium;
 before(async () => {
   chromium = await browser();
-  cluster = await start({ ...GATEWAY, SKEP_PAYMENTS_PLANS: 'flat' }, 1);
+  cluster = await start({ ...GATEWAY, SKEP_PAYMENTS_PLANS: 'flat,priced' }, 1);
   withoutProvider = await start({}, 1);
 }, { timeout: 150_000 });
 after(() => Promise.all([chromium?.close(), cluster?.stop(), withoutProvider?.stop()]));
 
-const press = (within, name) => within.getByRole('button', { name, exact: true }).click();
-const part = (tab, name) => tab.locator('section').filter({ has: tab.getByRole('heading', { name }) });
-/** Waits for the row that begins with these cells. */
-const hasRow = (within, name) => within.getByRole('row', { name }).last().waitFor();
-const hasFact = (within, name, value) => within.locator(`dt:text-is("${name}") + dd`).getByText(value).waitFor();
-
-/** Opens a dialog, fills its fields by their labels, and sends it. */
-async function send(tab, button, fields, act) {
-  await press(tab, button);
-  for (const [label, value] of Object.entries(fields)) await tab.getByRole('dialog').getByLabel(label).fill(value);
-  await press(tab.getByRole('dialog'), act);
-}
-
-async function isFaultless(tab, page) {
-  await tab.getByRole('dialog').waitFor({ state: 'detached' });
-  await tab.evaluate(axe());
-  assert.deepEqual(await faultsOf(tab, page), []);
-  assert.equal(await tab.locator('img').count(), 0);
-  tab.isClean();
-}
-
-async function post({ nodes }, path, headers, body) {
-  const answer = await fetch(nodes[0].http + path, { method: 'POST', headers: { 'Content-Type': 'application/json', ...headers }, body });
-  assert.ok(answer.ok, await answer.text());
+function confirm(page, amount) {
+  const event = JSON.stringify({ payment_id: page.searchParams.get('payment_id'), status: 'confirmed', amount_minor: amount });
+  return post(cluster, '/v1/payments/webhook', { 'X-Webhook-Signature': `sha256=${createHmac('sha256', SECRET).update(event).digest('hex')}` }, event);
 }
 
 /** Scans five documents with a new key. They cost $5: one is included, two cost $2 and two $0.50. */
@@ -104,8 +83,7 @@ test('a tenant reads, previews and pays an invoice that an operator has credited
   await press(tab, 'Close');
   await hasRow(part(tab, 'Payments'), /pending.*\$3\.85/u);
   await isFaultless(tab, 'billing-closed');
-  const event = JSON.stringify({ payment_id: page.searchParams.get('payment_id'), status: 'confirmed', amount_minor: 385 });
-  await post(cluster, '/v1/payments/webhook', { 'X-Webhook-Signature': `sha256=${createHmac('sha256', SECRET).update(event).digest('hex')}` }, event);
+  await confirm(page, 385);
 
   await part(tab, 'Payments').getByRole('link', { name: /^invoice/u }).click();
   await tab.locator('.head').getByText('paid', { exact: true }).waitFor();
@@ -118,6 +96,16 @@ test('a tenant reads, previews and pays an invoice that an operator has credited
   await hasFact(operator, 'Paid', '$3.85');
   await isFaultless(operator, 'tenants/ID');
   await Promise.all([tab.context().close(), operator.context().close()]);
+});
+
+test('a tenant buys a plan in advance where invoices are not collected', async () => {
+  const tab = await openIn(chromium, linkOf(cluster.nodes[0], cluster.tenant.api_key, 'billing'));
+  await send(tab, 'Buy priced', {}, 'Begin the payment');
+  const page = new URL(await tab.getByRole('dialog').getByRole('link').getAttribute('href'));
+  await confirm(page, 4_900);
+  await tab.reload();
+  await tab.getByText('You are on the plan priced.').waitFor();
+  await tab.context().close();
 });
 
 test('a payment without a provider shows the message of the node', async () => {

@@ -70,6 +70,7 @@ async function fill() {
     `quarantine/${job.id}`,
     `tenants/${cluster.tenant.id}`,
     'analyses/web-1',
+    'billing',
     'events',
     'incidents',
     'pipelines',

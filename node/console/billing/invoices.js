@@ -1,21 +1,24 @@
 // Invoices: the upcoming one with its preview, the list, and one invoice with lines that open down to day and key.
 import { call, may, session } from '../api.js';
 import { List, Table, quiet, useRoute } from '../lists.js';
-import { Facts, Field, Head, Loaded, ask, attempt, download, html, money, n, useData, when } from '../parts.js';
+import { Facts, Field, Head, Loaded, ask, attempt, day, download, html, money, n, useData, when } from '../parts.js';
 import { word } from '../people/common.js';
 import { useState } from '../vendor.js';
 import { Meters } from './chart.js';
+import { partyLines } from './fields.js';
 import { payButton } from './payments.js';
-import { meterName, price, statusOf } from './words.js';
+import { invoiceStatus, meterName, price } from './words.js';
 
 /** @import { Column, Row } from '../lists.js' */
 
 /** @type {Column[]} */
 const COLUMNS = [
-  ['Period', (one) => html`<a href=${`#/billing/${one.id}`}>${one.period}</a>`],
-  ['Closed', (one) => when(one.ends_at)],
-  ['Status', statusOf],
+  ['Number', (one) => html`<a href=${`#/billing/${one.id}`}>${one.number ?? one.id}</a>`, 'wrap'],
+  ['Period', (one) => one.period],
+  ['Status', invoiceStatus],
+  ['Due date', (one) => one.due_at && day(one.due_at), 'words'],
   ['Total', (one) => money(one.total.amount_minor), 'num'],
+  ['Amount due', (one) => money(one.due_minor), 'num'],
   ['', (one) => [payButton(one, 'link'), downloadButton(one, 'link')], 'num'],
 ];
 
@@ -31,10 +34,10 @@ export function Upcoming({ invoice }) {
     ${plan && html`<${Preview} plan=${plan} invoice=${invoice} close=${() => setPlan('')} />`}</div>`;
 }
 
-/** Only operators may list the plans, so a tenant writes the name. @param {(plan: string) => void} done */
+/** Operators may also preview plans that are not on offer. @param {(plan: string) => void} done */
 async function choosePlan(done) {
   /** @type {Row[]} */
-  const plans = session.value.operator ? (await call('plans')).data : [];
+  const plans = (await call(session.value.operator ? 'plans' : 'offers')).data;
   /** @param {FormData} form */
   const nameOf = (form) => String(form.get('plan')).trim();
   ask('Preview another plan', html`<p>The usage of this period is shown at the prices of that plan. Your plan stays as it is.</p>
@@ -69,12 +72,25 @@ const difference = (minor) => (minor === 0 ? 'Both plans cost the same so far.' 
 export function Invoice({ id }) {
   const invoice = useRoute('invoice', { path: { id } });
   const one = invoice.value;
-  return html`<${Head} title=${`Invoice ${one?.period ?? ''}`} text=${one && html`<span class="row">${statusOf(one)} <span class="id wrap">${id}</span></span>`}>
+  return html`<${Head} title=${`Invoice ${one?.number ?? one?.period ?? ''}`} text=${one && html`<span class="row">${invoiceStatus(one)} <span class="id wrap">${id}</span></span>`}>
       ${one && [payButton(one, 'button main'), downloadButton(one, 'button')]}<a class="button" href="#/billing">All invoices</a><//>
     <${Loaded} data=${invoice}>${() => html`<div class="columns"><${Lines} invoice=${one} />
-      <${Facts} rows=${[['From', when(one.starts_at)], ['To', when(one.ends_at)], one.paid_at && ['Paid', when(one.paid_at)]]} /></div>
+      <${Facts} rows=${facts(one)} /></div>
       <${Meters} id=${id} period=${one.period} />`}<//>`;
 }
+
+/** @param {Row} one */
+const facts = (one) => [
+  one.seller.name && ['Seller', partyLines(one.seller)],
+  one.buyer.name && ['Buyer', partyLines(one.buyer)],
+  one.plan && ['Plan', one.plan],
+  ['From', when(one.starts_at)],
+  ['To', when(one.ends_at)],
+  one.due_at && ['Due date', day(one.due_at)],
+  one.paid_at && ['Paid', when(one.paid_at)],
+  one.refunded_minor > 0 && ['Refunded', money(one.refunded_minor)],
+  ['Amount due', money(one.due_minor)],
+];
 
 /** A link could not send the key, so the console fetches the page. @type {(invoice: Row, kind: string) => unknown} */
 function downloadButton({ id, period }, kind) {
@@ -86,10 +102,11 @@ function downloadButton({ id, period }, kind) {
 }
 
 /** The lines of a preview stay closed, because the API has the days only at the real prices. @param {{ invoice: Row, isPreview?: boolean }} props */
-function Lines({ invoice: { id, lines, credit_minor: credit, total }, isPreview }) {
+function Lines({ invoice: { id, lines, tax_percent: rate, tax_minor: tax, credit_minor: credit, total }, isPreview }) {
   return html`<table class="invoice"><thead><tr><th>Line</th><th class="num">Quantity</th><th class="num">Amount</th></tr></thead>
     <tbody>${lines.map((/** @type {Row} */ line, /** @type {number} */ at) => html`<${Line} key=${`${id} ${line.meter}`} line=${line} path=${!isPreview && { id, line: at }} />`)}
       ${lines.length === 0 && html`<tr><td colspan="3" class="quiet">Nothing with a price was used.</td></tr>`}
+      ${rate > 0 && html`<tr><td colspan="2">Tax, ${rate} %</td><td class="num">${money(tax)}</td></tr>`}
       ${credit > 0 && html`<tr><td colspan="2">Credits</td><td class="num">−${money(credit)}</td></tr>`}
       <tr><td colspan="2"><b>Total</b></td><td class="num"><b>${money(total.amount_minor)}</b></td></tr></tbody></table>`;
 }

@@ -1,8 +1,9 @@
 // The credits and the payments of a tenant, and the way to pay an open invoice.
+import { call } from '../api.js';
 import { List, Table, quiet, write } from '../lists.js';
-import { Command, Loaded, ask, html, money, when } from '../parts.js';
-import { manage } from '../people/common.js';
-import { statusOf } from './words.js';
+import { Command, Loaded, ask, html, money, when, withoutBooks } from '../parts.js';
+import { manage, word } from '../people/common.js';
+import { paymentStatus, statusOf } from './words.js';
 
 /** @import { Column, Row } from '../lists.js' */
 
@@ -18,7 +19,7 @@ const CREDITS = [
 /** @type {Column[]} */
 const PAYMENTS = [
   ['Order', (one) => (one.invoice ? html`<a href=${`#/billing/${one.invoice}`}>${one.order_id}</a>` : one.order_id), 'wrap'],
-  ['Status', statusOf],
+  ['Status', paymentStatus, 'words'],
   ['Begun', (one) => when(one.created_at), 'words'],
   ['Amount', (one) => money(one.amount_minor), 'num'],
   ['', (one) => one.status === 'pending' && pageLink(one), 'num'],
@@ -35,18 +36,25 @@ export const Payments = () => html`<section class="part"><h2>Payments</h2>
 /** @type {(invoice: Row, kind: string) => unknown} */
 export const payButton = (invoice, kind) => invoice.status === 'open' && manage('Pay', () => pay(invoice), kind);
 
+/** The provider takes nothing below its minimum. @param {Row} account @param {number} minor */
+export const payable = (account, minor) => Math.max(minor, account.payment_minor_min ?? 0);
+
 /** @param {Row} invoice */
-function pay({ id, period, total }) {
-  const order = `invoice ${period}`;
-  ask(`Pay the invoice ${period}`, html`<p>This begins a payment of <b>${money(total.amount_minor)}</b>. The invoice is paid when the payment provider confirms it.
-    A second payment for the same invoice becomes a credit.</p>`, {
+async function pay({ id, number, period, total, due_minor: due }) {
+  const amount = payable(await call('account', { once: true }).catch(withoutBooks), due);
+  const order = `invoice ${number ?? period}`;
+  ask(`Pay the ${order}`, html`<p>This begins a payment of <b>${money(amount)}</b>. The invoice is paid when the payment provider confirms it.</p>
+    ${amount > due && html`<p>The provider takes no smaller payment. The other ${money(amount - due)} counts toward your next invoice.</p>`}`, {
     act: 'Begin the payment',
-    command: `skep payment create ${total.amount_minor} --order-id '${order}' --invoice ${id}`,
-    done: async () => {
-      const payment = await write('createPayment', { body: { ...total, order_id: order, invoice: id } });
-      setTimeout(() => showPayment(payment));
-    },
+    command: `skep payment create ${amount} --order-id ${word(order)} --invoice ${id}`,
+    done: () => beginPayment({ amount_minor: amount, currency: total.currency, order_id: order, invoice: id }),
   });
+}
+
+/** Shows the way to the provider, after the dialog that asked has closed. @param {object} body */
+export async function beginPayment(body) {
+  const payment = await write('createPayment', { body });
+  setTimeout(() => showPayment(payment));
 }
 
 /** @param {Row} payment */
@@ -56,4 +64,4 @@ const showPayment = (payment) => ask('The payment has begun', html`<p>Pay ${mone
     : html`<p>The provider of this cluster has no page for payments. Give it this id:</p><${Command} text=${payment.id} what="Payment id" />`}`);
 
 /** The address comes from the provider, so only that of a web page becomes a link. @type {(payment: Row, kind?: string) => unknown} */
-const pageLink = ({ url }, kind) => /^https?:/u.test(url) && html`<a class=${kind} href=${url} target="_blank" rel="noreferrer">Open the payment page</a>`;
+export const pageLink = ({ url }, kind) => /^https?:/u.test(url) && html`<a class=${kind} href=${url} target="_blank" rel="noreferrer">Open the payment page</a>`;

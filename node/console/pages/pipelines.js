@@ -1,6 +1,7 @@
 // Pipelines: their steps, their runs, and one run as a graph with live counts.
+import { price } from '../billing/words.js';
 import { List, act, bad, quiet, state, useRoute, write } from '../lists.js';
-import { Bar, Facts, Field, Head, Loaded, ask, html, n, when } from '../parts.js';
+import { Bar, Facts, Field, Head, Loaded, ask, currency, html, n, when } from '../parts.js';
 
 /** @import { Column, Row } from '../lists.js' */
 const STEPS = [{ name: 'read', type: 'extract' }, { name: 'scan', type: 'scan' }, { name: 'store', type: 'store' }];
@@ -108,7 +109,7 @@ function Run({ id }) {
     ${['running', 'failed'].includes(run?.status) && act('Cancel', () => write('cancelRun', { path, body: {} }, 'The run is cancelled'), 'button grave')}<//>
     <${Loaded} data=${data}>${() => html`<ol class="graph">${columnsOf(run.steps).map((steps) => html`<li>${steps.map(stepOf)}</li>`)}</ol>
       ${run.error && html`<p>${bad(run.error)}</p>`}
-      <${Facts} rows=${[['Documents', summaryOf(run)], ['Cost', `$${(run.summary.cost_micros / 1e6).toFixed(4)}`],
+      <${Facts} rows=${[['Documents', summaryOf(run)], ['Cost', currency.value ? price(run.summary.cost_micros) : `${n(run.summary.cost_micros)} micros`],
         ['Started', when(run.created_at)], run.ended_at ? ['Ended', when(run.ended_at)] : ['Expected end', run.estimated_end_at ? when(run.estimated_end_at) : quiet('unknown')]]} />
       <section class="part"><h2>Rejected documents</h2>
         <${List} key=${run.status} route="rejected" path=${path} query=${{ order: 'asc' }} columns=${rejectedColumns(id)} blank=${quiet('No step has rejected one.')} /></section>`}<//>`;

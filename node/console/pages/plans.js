@@ -1,7 +1,8 @@
 // Plans side by side: limits, prices and features, and the way to change one with all its tenants.
 import { call } from '../api.js';
+import { Amount, amountOf } from '../billing/fields.js';
 import { METERS, price, steps } from '../billing/words.js';
-import { Field, Head, Loaded, Ticks, ask, bytes, html, listOf, money, n, soft, some, tell, useData } from '../parts.js';
+import { Field, Head, Loaded, Ticks, ask, bytes, html, listOf, minorUnits, money, n, soft, some, tell, useData } from '../parts.js';
 
 /** Limits of a plan or of one tenant; null is unlimited. */
 export const LIMITS = {
@@ -14,7 +15,9 @@ export const LIMITS = {
   per_minute: 'Requests a minute',
   per_day: 'Requests a day',
   per_month: 'Documents a month',
-  budget: 'Cents a month',
+  get budget() {
+    return `Budget a month, in ${minorUnits()}`;
+  },
   concurrency: 'Requests at the same time',
   max_documents: 'Documents in one request',
   max_bytes: 'Bytes in one request',
@@ -58,7 +61,7 @@ export default function Plans() {
   const plans = useData(async (abort) => (await call('plans', { abort })).data, [], 10_000);
   const tenants = useData(async (abort) => (await call('tenants', { abort, query: { limit: 1000 } })).data, []);
   const on = (plan) => (tenants.value ?? []).filter((tenant) => tenant.plan === plan.name).length;
-  return html`<${Head} title="Plans" text="Limits, prices and features. A change is in force on every node when it is answered.">
+  return html`<${Head} title="Plans" text="Limits, prices and features. New limits are in force at once. Paying customers get new prices after a notice.">
     <button type="button" data-needs="tenants" class="button main" onClick=${() => create(plans)}>New plan</button><//>
     <${Loaded} data=${plans}>${(all) => html`<div class="wide" tabindex="0" role="region" aria-label="Plans side by side"><table class="plans"><thead>
       <tr><th>Limit</th>${all.map((plan) => html`<th class="num"><b>${plan.name}</b></th>`)}</tr></thead>
@@ -114,9 +117,9 @@ function change(plan, tenants, plans) {
     html`<p>${some(tenants, 'tenant')} on this plan. The new limits are in force on every node when this is answered.</p>
       <${LimitFields} limits=${plan} />
     <div class="fields">
-      <${Field} label="Base fee a month, in cents" name="base_minor" type="number" min="0" defaultValue=${plan.base_minor ?? ''} />
-      <${Field} label="Price of a document, in millionths of a dollar" name="unit_price_micros" type="number" min="0" defaultValue=${plan.unit_price_micros} />
-      <${Field} label="Price from the cache" name="cached_price_micros" type="number" min="0" defaultValue=${plan.cached_price_micros} />
+      <${Amount} label="Base fee a month" name="base_minor" amount=${plan.base_minor} />
+      <${Amount} label="Price of a document" name="unit_price_micros" amount=${plan.unit_price_micros} />
+      <${Amount} label="Price from the cache" name="cached_price_micros" amount=${plan.cached_price_micros} />
       <${Field} label="Features, separated by commas" name="features" defaultValue=${words(plan.features)} />
         <${Field} label="Trial, in days" name="trial_days" type="number" min="0" defaultValue=${plan.trial_days ?? ''} /></div>
     ${(plan.prices || plan.priority_percent) && html`<p class="quiet">The prices of meters and of priorities stay as they are. The command below changes them.</p>`}
@@ -131,12 +134,12 @@ function change(plan, tenants, plans) {
         const body = {
           ...limitsOf(form),
           shadow: form.getAll('shadow'),
-          unit_price_micros: number('unit_price_micros') ?? 0,
-          cached_price_micros: number('cached_price_micros') ?? 0,
+          unit_price_micros: amountOf(form, 'unit_price_micros') ?? 0,
+          cached_price_micros: amountOf(form, 'cached_price_micros') ?? 0,
           features: listOf(form.get('features')),
           disabled_features: form.getAll('disabled_features'),
           trial_days: number('trial_days'),
-          base_minor: number('base_minor') ?? undefined,
+          base_minor: amountOf(form, 'base_minor') ?? undefined,
           priority_percent: plan.priority_percent,
           prices: plan.prices,
           models: plan.models,

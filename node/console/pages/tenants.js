@@ -19,6 +19,7 @@ import {
   download,
   html,
   listOf,
+  minorUnits,
   money,
   n,
   secret,
@@ -28,7 +29,7 @@ import {
   useSettled,
   when,
 } from '../parts.js';
-import { Costs } from '../tenants/costs.js';
+import { Costs, Unsettled } from '../tenants/costs.js';
 import { Config, Flags } from '../tenants/settings.js';
 import { useState } from '../vendor.js';
 import { AddressField, KeyTable, create as createKey } from './keys.js';
@@ -109,7 +110,7 @@ function List() {
       download(
         'tenants.csv',
         csv(
-          ['id', 'name', 'plan', 'status', 'documents this month', 'cents this month', 'shard', 'created'],
+          ['id', 'name', 'plan', 'status', 'documents this month', `${minorUnits()} this month`, 'shard', 'created'],
           all.map((one) => [
             one.id,
             one.name,
@@ -342,7 +343,7 @@ const setPlan = (one, plans, own, reload) =>
 const remove = (one) =>
   ask(
     `Delete ${one.name}?`,
-    html`<p>Its keys, jobs, results, invoices and audit are deleted. This cannot be undone.</p>
+    html`<p>Its keys, jobs, results and audit are deleted. This cannot be undone.</p><${Unsettled} id=${one.id} />
       <${Field} label=${`Write ${one.name} to confirm`} name="name" required autocomplete="off" />`,
     {
       act: `Delete ${one.name}`,
