@@ -11,6 +11,7 @@ use tests::raw::{Request, Response};
 use crate::stage::{Account, account, call, eventually, operator, same, text};
 
 mod books;
+mod commands;
 mod failover;
 mod invoices;
 mod meters;

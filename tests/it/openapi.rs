@@ -68,7 +68,7 @@ impl Operation {
 /// The routes in the document, but for signed URLs. Those answer every wrong request with 403, which `uploads.rs` tests.
 pub(crate) fn operations(document: &Value) -> Result<Vec<Operation>> {
     let mut found = all_operations(document)?;
-    found.retain(|operation| !operation.path.starts_with("/signed/"));
+    found.retain(|operation| !operation.path.contains("/signed/"));
     Ok(found)
 }
 

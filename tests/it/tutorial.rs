@@ -71,6 +71,19 @@ async fn the_commands_of_the_guide_to_single_sign_on_print_what_it_shows() -> Re
     reader.follow(&page).await
 }
 
+#[tier::faults]
+async fn the_commands_of_the_guide_to_billing_print_what_it_shows() -> Result<()> {
+    let page = "node/docs/guides/billing.md";
+    if lacks_tools(page) {
+        return Ok(());
+    }
+    let settings =
+        "payments.provider=signed\npayments.webhook_secret=example-secret\npayments.plans=pro";
+    let directory = tempfile::tempdir()?;
+    let reader = Reader { settings, ..Reader::new(directory.path())? };
+    reader.follow(&read(&root().join(page))).await
+}
+
 #[tier::api]
 async fn the_commands_of_the_guide_to_logs_print_what_it_shows() {
     on_shared_nodes(async |cluster| {

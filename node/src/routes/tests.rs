@@ -90,7 +90,7 @@ fn every_operation_says_which_credentials_it_takes() {
             || ["/v1/keys/users", "/redline/", "/smartcompute/health", "/smartcompute/metrics"]
                 .contains(&path)
             || path.ends_with("/webhook")
-            || path == "/v1/billing/pricing"
+            || ["/v1/billing/pricing", "/v1/signed/pay"].contains(&path)
             || path != "/v1/sign-in-rules"
                 && signs_in.iter().any(|prefix| path.starts_with(prefix))
             || ["POST /v1/sessions", "POST /v1/sessions/refresh"].contains(&route.as_str());

@@ -36,6 +36,7 @@ LEFT_OUT = (
     "/sentineldf/",
     "/signed/",
     "/smartcompute/",
+    "/v1/signed/",
     "/v1/sso/",
 )
 #: Names of queries that several operations have, by their parameters.

@@ -12,7 +12,8 @@ use crate::openapi::operations;
 use crate::stage::{eventually, same};
 
 /// Reads that describe the nodes or the moment, and not the stored data. The digests of the restore cover the audits.
-const NOT_STORED: [&str; 14] = [
+const NOT_STORED: [&str; 15] = [
+    "/v1/books/comparison",
     "/v1/service-level",
     "/v1/jobs/{id}/estimate",
     "/v1/exports/models",
@@ -107,6 +108,7 @@ fn target(path: &str, ids: &Ids) -> Result<String> {
     let mut segments: Vec<&str> = Vec::new();
     for segment in path.split('/') {
         let kind = match segments.last().copied().unwrap_or_default() {
+            "customers" => "tenants",
             "status" if path.starts_with("/apfa/") => "advice",
             "status" if path.starts_with("/smartcompute/") => "analyses",
             "watch" => "watches",

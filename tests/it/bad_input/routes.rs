@@ -52,7 +52,8 @@ const FOREIGN: [&str; 8] = [
     "/smartcompute/",
 ];
 /// Routes for operators outside of `/admin/v1`.
-const OPERATORS: [&str; 4] = ["/v1/tenants", "/v1/plans", "/v1/models", "/v1/exports/models"];
+const OPERATORS: [&str; 5] =
+    ["/v1/books", "/v1/tenants", "/v1/plans", "/v1/models", "/v1/exports/models"];
 /// Routes with the scopes of jobs.
 const LIKE_JOBS: [&str; 12] = [
     "/v1/analyses",
@@ -113,7 +114,7 @@ impl Route {
     pub(super) fn of(operation: Operation, keys: &Keys) -> Result<Route> {
         let guard = guard(&operation.method, unprefixed(&operation.path))?;
         let missing = match operation.path.split('/').nth(2) {
-            Some("tenants") => TenantId(u128::MAX >> 3).to_string(),
+            Some("tenants" | "books") => TenantId(u128::MAX >> 3).to_string(),
             Some("jobs") => JobId(u128::MAX >> 3).to_string(),
             _ => "999999".to_owned(),
         };
@@ -130,7 +131,7 @@ impl Route {
         let numbered = named.replace("{version}", "999999").replace("{doc_id}", "missing");
         let numbered = numbered.replace("{delivery_id}", "missing").replace("{flag}", "missing");
         let numbered = numbered.replace("{tenant}", "missing").replace("{page}", "1");
-        let target = numbered.replace("{code}", "missing") + &query;
+        let target = numbered.replace("{code}", "missing").replace("{invoice}", "missing") + &query;
         let key = match guard {
             Guard::Open | Guard::Init => None,
             Guard::Operator | Guard::Any => Some(keys.admin.clone()),
@@ -233,11 +234,12 @@ impl Route {
 }
 
 /// The beginnings of the paths of invoices, credits and payments.
-const MONEY: [&str; 8] = [
+const MONEY: [&str; 9] = [
     "/apfa/api/billing/checkout",
     "/smartcompute/create-payment",
     "/smartcompute/payment/",
     "/smartcompute/status/payments",
+    "/v1/account",
     "/v1/billing/",
     "/v1/credits",
     "/v1/invoices",

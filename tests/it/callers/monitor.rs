@@ -30,6 +30,8 @@ const ALLOWED: [&str; 18] = [
     "/v1/usage",
     "/v1/whoami",
 ];
+/// The paths of the books that name no customer.
+const OF_BOOKS: [&str; 2] = ["/v1/books", "/v1/books/terms"];
 /// Parts of the paths below a tenant that show its content, and the preview of a promotion.
 const CONTENT: [&str; 6] =
     ["/erasure", "/promotion", "/meter-export", "/records", "/config", "/features"];
@@ -51,7 +53,8 @@ async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
         let request = Request::new(&operation.method, &target).bearer(&key);
         let response = request.header("X-Tenant-Id", &tenant.id).send(&url).await?;
         let is_allowed = operation.method == "GET"
-            && ALLOWED.iter().any(|start| path.starts_with(start))
+            && (ALLOWED.iter().any(|start| path.starts_with(start))
+                || OF_BOOKS.contains(&path.as_str()))
             && !CONTENT.iter().any(|part| path.contains(part));
         let seen =
             format!("{} {target}: {} {}", operation.method, response.status, response.text());

@@ -17,12 +17,13 @@ use crate::sso::provider::Provider;
 use crate::stage::{eventually, same, text, unlimited_account};
 
 /// Operations that refuse every request of this test: their texts are ids or secrets, or they need a model.
-const REFUSING: [&str; 14] = [
+const REFUSING: [&str; 16] = [
     "POST /apfa/api/billing/checkout",
     "POST /openai/v1/embeddings",
     "POST /openai/v1/rerank",
     "POST /sentineldf/v1/billing/subscribe",
     "POST /sentineldf/v1/scan/async",
+    "POST /v1/account/payment-method",
     "POST /v1/indexes/rebuild",
     "POST /v1/runs/{id}/release",
     "POST /v1/runs/{id}/retry",
@@ -31,6 +32,7 @@ const REFUSING: [&str; 14] = [
     "POST /v1/schedules/{id}/backfill",
     "POST /v1/webhooks/{id}/rotate",
     "PUT /apfa/conversations/{name}/messages/{id}/feedback",
+    "PUT /v1/account/plan",
     "PUT /v1/webhooks/{id}/headers",
 ];
 
@@ -63,7 +65,7 @@ pub(super) async fn plant_in_all(cluster: &Cluster, site: &Site) -> Result<()> {
             "email": format!("all.{WORD}@example.com"), "password": format!("a long phrase with {WORD}"),
             "document_id": document, "doc_id": document,
             "{name}": WORD, "{flag}": WORD, "{doc_id}": WORD, "{version}": "1", "{page}": "1",
-            "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1",
+            "{invoice}": "1", "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1",
         }),
         ids: Vec::new(),
         additions: additions(&document, &upload.upload_urls[0].file_id, &provider),

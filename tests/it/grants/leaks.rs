@@ -90,7 +90,7 @@ impl<'a> Scene<'a> {
             "file_id": file, "file_ids": file, "inputs": file, "job_id": uploaded.job_id,
             "sha256": Digest::of(CONTENT).to_string(), "url": url, "urls": url,
             "{name}": CONVERSATION, "{doc_id}": document, "{version}": "1", "{page}": "1",
-            "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1", "{flag}": "a",
+            "{invoice}": "1", "{line}": "0", "{year}": "2027", "{month}": "1", "{delivery_id}": "1", "{flag}": "a",
         });
         let builder = Builder {
             document: Request::get("/openapi.json").send(&url).await?.ok(200)?,

@@ -8,14 +8,14 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use protocol::features::Feature;
 use serde_json::{Value, json};
-use tests::Cluster;
 use tests::raw::{Request, Response};
 use tests::routes::{self, Route, SMALL_BYTES};
+use tests::{Cluster, Options};
 
 use super::guards::{TOOLS, stated};
 use crate::backup::site::Site;
 use crate::models::bundle;
-use crate::payments::gateway;
+use crate::payments::stand_in::StandIn;
 use crate::search::serve;
 use crate::sso::provider::Provider;
 use crate::stage::{Account, call, on_nodes, operator, same, text, unlimited_account};
@@ -220,7 +220,11 @@ async fn outcomes<'a>(
 async fn each_guard_holds_for_every_operation_at_its_route_facade_and_tool() {
     let site = Site::start().await.unwrap();
     let provider = Provider::start().await.unwrap();
-    let options = gateway().set("payments.plans=pro").set("http.public_url=https://skep.example");
+    let stripe = StandIn::start().await.unwrap();
+    let options = stripe
+        .settings(Options::default())
+        .set("payments.plans=pro")
+        .set("http.public_url=https://skep.example");
     let options = options.set(&format!("fetch.allow={},{}", site.address, provider.address));
     // The site takes no mail, so that stays in the outbox.
     let options = options
@@ -232,6 +236,8 @@ async fn each_guard_holds_for_every_operation_at_its_route_facade_and_tool() {
         serve(cluster, "reranker", bundle("ranker.tar")?).await?;
         let plan = json!({"base_minor": 4900});
         operator(cluster, 0, "PUT", "/v1/plans/pro", Some(&plan)).await?.ok(200)?;
+        let terms = json!({"collect": true});
+        operator(cluster, 0, "PATCH", "/v1/books/terms", Some(&terms)).await?.ok(200)?;
         let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
         let routes = routes::all(&document)?;
         let all = Guard::ALL.map(async |guard| {

@@ -155,6 +155,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /v1/erasures" | "POST /v1/erasures/preview" => json!({"user": "former"}),
         "PUT /v1/audit/retention" => json!({"retention_days": 400}),
         "PUT /v1/datasets/{name}" => json!({"description": "Leases…"}),
+        "PUT /v1/keys/{id}/budget" => json!({"budget": 500}),
+        "PATCH /v1/account" => json!({"buyer": {"name": "Buyer…", "address": "A street…"}}),
+        "PUT /v1/account/plan" => json!({"plan": "enterprise"}),
         "POST /v1/payments" => {
             json!({"amount_minor": 500, "currency": "USD", "order_id": "Order…"})
         }

@@ -40,7 +40,7 @@ pub(super) async fn add(
         ids.insert("answers", text(&answer.ok(200)?, "id")?);
     }
     ids.insert("watch", ids["watches"].clone());
-    for operation in ["keys_revoke", "sentineldf_keys_revoke"] {
+    for operation in ["keys_revoke", "keys_set_budget", "sentineldf_keys_revoke"] {
         let key = situation.ask("POST", "/v1/keys", json!({"name": operation})).await?;
         ids.insert(operation, id_of(&key).context("no id")?);
     }
@@ -137,7 +137,9 @@ pub(super) async fn of(situation: &Situation<'_>, operation: &str, ids: &Ids) ->
         "runs_release" => ("runs", ids["run to release"].clone()),
         "runs_retry" => ("runs", ids["failed run"].clone()),
         "runs_cancel" | "runs_delete" => ("runs", ids["other failed run"].clone()),
-        "keys_revoke" | "sentineldf_keys_revoke" => ("keys", ids[operation].clone()),
+        "keys_revoke" | "keys_set_budget" | "sentineldf_keys_revoke" => {
+            ("keys", ids[operation].clone())
+        }
         "watches_delete" => {
             ("watches", create("/v1/watches", json!({"url": page, "every_s": 600})).await?)
         }
