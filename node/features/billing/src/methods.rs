@@ -159,7 +159,7 @@ fn saving(app: &App, statement: &Statement, setup: &Value) -> Option<Changes> {
     let mut of_books = vec![
         Change::ProviderId(provider_id),
         Change::Details(details),
-        Change::Method { method: Some(method_of(method)?), at },
+        Change::Method { method: Some(method_of(setup)?), at },
     ];
     let plan = setup["metadata"][PLAN]
         .as_str()

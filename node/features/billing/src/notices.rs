@@ -98,7 +98,7 @@ async fn consequence(
         return Ok(None);
     };
     // The money counts also while Stripe cannot be asked. The next declined charge then sends another link.
-    let method = stripe.intent(intent).await.ok().and_then(|it| method_of(&it["payment_method"]));
+    let method = stripe.intent(intent).await.ok().and_then(|it| method_of(&it));
     Ok(method.map(|method| Change::Method { method: Some(method), at: payment.created_at }))
 }
 

@@ -10,13 +10,15 @@ use web::boxed;
 use web::error::{Code, Outcome, Problem};
 
 mod calls;
+mod declines;
 pub(crate) mod events;
 mod meters;
 
 pub(crate) use calls::Setup;
 pub(crate) use meters::MeterEvent;
 
-/// The version of the `OpenAPI` document with which the tests check the requests.
+/// The version of the `OpenAPI` document with which the tests check the requests. `2026-12-16.endive` has no
+/// `payment_method_types`.
 const VERSION: &str = "2024-04-10";
 /// The first version that has the paths under `/v2`.
 const VERSION_OF_V2: &str = "2024-09-30.acacia";

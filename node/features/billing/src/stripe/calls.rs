@@ -1,10 +1,13 @@
 //! Stripe's customers, Checkout sessions, payment intents and refunds.
 
+use std::time::Duration;
+
+use base::clock;
 use protocol::billing::payments::{Dispute, Method, Payment, Source, Status};
 use protocol::{TenantId, Time};
 use serde_json::Value;
 
-use super::events::{Reversal, decline_of, dispute_of, id_of, notice_of_intent};
+use super::events::{Reversal, dispute_of, id_of, is_single_use, notice_of_intent};
 use super::{BEGUN_AT, Client, Failure, PAYMENT, PLAN, TENANT};
 use crate::gateway::Notice;
 
@@ -106,19 +109,15 @@ impl Client<'_> {
         ];
         let answer = self.send("/v1/payment_intents", Some(&payment.id), &form).await?;
         let error = &answer.json["error"];
-        let is_of_method =
-            error["param"] == "payment_method" || error["payment_intent"].is_object();
-        if answer.status == 402 || matches!(answer.status, 400 | 404) && is_of_method {
-            let failed = Notice {
-                payment_id: payment.id.clone(),
-                status: Status::Failed,
-                ..Notice::default()
-            };
-            return Ok(Notice {
-                intent: id_of(&error["payment_intent"]),
-                failure: Some(decline_of(error)),
-                ..failed
-            });
+        let notice = Notice { payment_id: payment.id.clone(), ..Notice::default() };
+        if let Some(decline) = answer.decline() {
+            let intent = id_of(&error["payment_intent"]);
+            return Ok(Notice { status: Status::Failed, intent, failure: Some(decline), ..notice });
+        }
+        // Stripe's minimum follows the currency of the payouts, so it may never take this amount. The next charge has
+        // all that is owed by then.
+        if error["code"] == "amount_too_small" && clock::now() >= payment.created_at.plus_days(1) {
+            return Ok(Notice { status: Status::Expired, ..notice });
         }
         self.conclude(payment, answer.accepted()?).await
     }
@@ -158,7 +157,13 @@ impl Client<'_> {
     }
 
     pub(crate) async fn setup_intent(&self, id: &str) -> Result<Value, Failure> {
-        self.get(&format!("/v1/setup_intents/{id}"), &[("expand[0]", "payment_method")]).await
+        let path = format!("/v1/setup_intents/{id}");
+        let method = ("expand[0]", "payment_method");
+        let intent = self.get(&path, &[method]).await?;
+        if is_single_use(&intent["payment_method"]) {
+            return self.get(&path, &[method, ("expand[1]", "latest_attempt")]).await;
+        }
+        Ok(intent)
     }
 
     /// The session of an intent. Earlier releases have named their payment only there.
@@ -187,13 +192,14 @@ impl Client<'_> {
     }
 
     pub(crate) async fn refund(&self, intent: &str, amount: u64, key: &str) -> Result<(), Failure> {
-        self.post(
-            "/v1/refunds",
-            key,
-            &[("payment_intent", intent), ("amount", &amount.to_string())],
-        )
-        .await
-        .map(drop)
+        let form = [("payment_intent", intent), ("amount", &amount.to_string())];
+        match self.post("/v1/refunds", key, &form).await {
+            // Stripe may still carry it out, and a refusal would invite a second refund under another key.
+            Err(Failure::Refused { status: 500.., .. }) => {
+                Err(Failure::Unavailable { retry_after: Duration::ZERO })
+            }
+            refund => refund.map(drop),
+        }
     }
 
     async fn session(&self, key: &str, form: &[(&str, &str)]) -> Result<Session, Failure> {

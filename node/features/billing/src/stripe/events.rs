@@ -2,19 +2,17 @@
 
 use axum::http::HeaderMap;
 use protocol::Time;
-use protocol::billing::payments::{Decline, Dispute, Method, Payment, Status};
+use protocol::billing::payments::{Dispute, Method, Payment, Status};
 use serde::Deserialize;
 use serde_json::Value;
 use web::error::Problem;
 
-use super::{PAYMENT, code_of};
+use super::PAYMENT;
+use super::declines::decline_of;
 use crate::gateway::{self, Notice};
 
 /// An event is refused if its signature is older or newer, as by Stripe's own libraries.
 const TOLERANCE_S: u64 = 300;
-/// After these declines the card networks allow no further attempt without the customer.
-const FINAL_DECLINES: &str = "authentication_required incorrect_number lost_card pickup_card stolen_card \
-    revocation_of_authorization revocation_of_all_authorizations highest_risk_level transaction_not_allowed";
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Event {
@@ -153,14 +151,6 @@ pub(crate) fn notice_of_intent(intent: &Value, currency: &str) -> Option<Notice>
     })
 }
 
-/// An intent without an error was cancelled, because the bank wanted the customer.
-pub(super) fn decline_of(error: &Value) -> Decline {
-    let code = if error.is_null() { "authentication_required".to_owned() } else { code_of(error) };
-    let is_final = FINAL_DECLINES.split(' ').any(|it| it == code)
-        || error["advice_code"] == "do_not_try_again";
-    Decline { code, is_final }
-}
-
 pub(super) fn dispute_of(dispute: &Value) -> Dispute {
     match dispute["status"].as_str() {
         Some("lost") => Dispute::Lost { amount_minor: dispute["amount"].as_u64().unwrap_or(0) },
@@ -169,11 +159,25 @@ pub(super) fn dispute_of(dispute: &Value) -> Dispute {
     }
 }
 
-pub(crate) fn method_of(method: &Value) -> Option<Method> {
+/// The payment method that a setup intent or a payment intent has saved.
+pub(crate) fn method_of(intent: &Value) -> Option<Method> {
+    let method = &intent["payment_method"];
     let kind = method["type"].as_str()?;
+    if is_single_use(method) {
+        let attempt = intent.get("latest_attempt").unwrap_or(&intent["latest_charge"]);
+        let details = &attempt["payment_method_details"][kind];
+        let label = format!("sepa debit {}", details["iban_last4"].as_str().unwrap_or_default());
+        let id = id_of(&details["generated_sepa_debit"])?;
+        return Some(Method { id, kind: "sepa_debit".to_owned(), label });
+    }
     let brand = method[kind]["brand"].as_str().unwrap_or(kind).replace('_', " ");
     let label = format!("{brand} {}", method[kind]["last4"].as_str().unwrap_or_default());
     Some(Method { id: id_of(method)?, kind: kind.to_owned(), label: label.trim().to_owned() })
+}
+
+/// Such a method cannot be charged again. Stripe saves a SEPA debit of the same bank account in its place.
+pub(super) fn is_single_use(method: &Value) -> bool {
+    matches!(method["type"].as_str(), Some("bancontact" | "ideal" | "sofort"))
 }
 
 /// The payment that the metadata of an object names.
@@ -206,4 +210,26 @@ fn is_signed(secret: &str, header: &str, body: &[u8], now: Time) -> bool {
     let is_fresh = time.parse().is_ok_and(|time: u64| time.abs_diff(now.0 / 1000) <= TOLERANCE_S);
     let parts = [time.as_bytes(), b".", body];
     is_fresh && values("v1=").take(8).any(|hex| gateway::is_signature(secret, &parts, hex))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn ideal_saves_the_debit_that_it_has_generated() {
+        let details = json!({"ideal": {"generated_sepa_debit": "pm_2", "iban_last4": "5264"}});
+        for attempt in ["latest_attempt", "latest_charge"] {
+            let mut intent = json!({"payment_method": {"id": "pm_1", "type": "ideal"}});
+            assert_eq!(method_of(&intent), None);
+            intent[attempt] = json!({"payment_method_details": details});
+            let method = method_of(&intent).unwrap();
+            assert_eq!(
+                [method.id, method.kind, method.label],
+                ["pm_2", "sepa_debit", "sepa debit 5264"]
+            );
+        }
+    }
 }
