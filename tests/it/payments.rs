@@ -17,6 +17,7 @@ use crate::stage::{
 };
 
 mod facades;
+mod meters;
 pub(crate) mod stand_in;
 mod stripe;
 
