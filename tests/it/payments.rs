@@ -20,6 +20,7 @@ mod facades;
 mod meters;
 pub(crate) mod stand_in;
 mod stripe;
+pub(crate) mod upgrade;
 
 const SECRET: &str = "whsec_of_the_tests";
 const WEBHOOK: &str = "/v1/payments/webhook";

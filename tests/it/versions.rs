@@ -15,6 +15,8 @@ use tests::{Cluster, Options, Probe, corpus, until};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::payments::gateway;
+use crate::payments::upgrade::Debtor;
 use crate::stage::{call, eventually, same, shared_nodes, skipped};
 
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
@@ -141,16 +143,19 @@ async fn the_active_protocol_version_is_reported_everywhere() -> Result<()> {
 #[tier::programs]
 async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let Some(previous) = previous()? else { return Ok(()) };
-    let options = Options { binary: Some(previous.clone()), ..Options::default() };
+    let options = Options { binary: Some(previous.clone()), ..gateway() };
     // Each release then opens checkpoints of the other. The setting has the name that both know.
     let options = options.set("storage.checkpoint_s=1");
     let mut cluster = Cluster::start(3, options).await?;
     let current = tests::binary()?;
+    let mut debtor = Debtor::new(&cluster).await?;
     let mut written = Vec::new();
     let (stop, stopped) = oneshot::channel();
     let jobs = tokio::spawn(run_jobs(cluster.clients()?, stopped));
     let steps = [(0, &current), (0, &previous), (0, &current), (1, &current), (2, &current)];
     for (step, (i, binary)) in steps.into_iter().enumerate() {
+        debtor.step(&cluster).await.with_context(|| format!("money before step {step}"))?;
+        cluster.digests().await.with_context(|| format!("before step {step}"))?;
         cluster.stop(i).await?;
         cluster.launcher().set_binary(i, binary)?;
         cluster.restart(i).await?;
@@ -173,6 +178,7 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let listed = all_pages(async |cursor| client.jobs(None, cursor).await).await?;
     same("jobs", listed.len(), completed)?;
     verify_audit(&cluster, &previous).await?;
+    debtor.owes_what_it_owed(&cluster).await?;
     cluster.digests().await.map(drop)
 }
 

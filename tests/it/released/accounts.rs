@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::Request;
 
-use crate::stage::{call, same, text};
+use crate::backup::WITHIN;
+use crate::stage::{call, eventually, same, text};
 
 const PASSWORD: &str = "a released password 1";
 
@@ -16,8 +17,26 @@ pub(super) async fn are_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
     for (tenant, wanted) in accounts.filter(|(_, wanted)| !wanted.is_null()) {
         let key = text(&truth["keys"], tenant)?;
         same(tenant, &account_of(cluster, tenant, &key).await?, wanted)?;
+        eventually("the books", WITHIN, async || owes_what_it_owed(cluster, &key).await).await?;
     }
     Ok(())
+}
+
+/// A credit of the operator has paid the released invoice. The books find no debt and no money in that.
+async fn owes_what_it_owed(cluster: &Cluster, key: &str) -> Result<()> {
+    let get = async |path: &str| call(cluster, 0, key, "GET", path, None).await?.ok(200);
+    let account = get("/v1/account").await?;
+    let money = json!([account["collect"], account["open_minor"], account["prepaid_minor"]]);
+    same("the account", money, json!([false, 0, 0]))?;
+    let invoices = get("/v1/invoices?order=asc").await?["data"].take();
+    let first = &invoices[0];
+    let settled =
+        json!([first["status"], first["due_at"], first["paid_minor"], first["granted_minor"]]);
+    same("the released invoice", settled, json!(["paid", null, 0, first["credit_minor"]]))?;
+    let spent: u64 = column(&invoices, "credit_minor").iter().filter_map(Value::as_u64).sum();
+    let credits = get("/v1/credits").await?;
+    let given = credits["balance_minor"].as_u64().map(|left| left + spent);
+    same("the credit", given, credits["data"][0]["amount_minor"].as_u64())
 }
 
 /// The account of a tenant, in the form of the fixture.
