@@ -25,6 +25,7 @@ use crate::versions::ProtocolRange;
 use crate::{CommandTime, Name, Time, tenants, usage};
 use crate::{outbox, records};
 
+mod books;
 mod feed;
 
 fn entry(command: Command) -> Entry {

@@ -10,7 +10,14 @@ use protocol::usage::Period;
 use protocol::{Command, CommandTime, Name, Refusal, TenantId, Time};
 
 mod books;
+mod corrections;
+mod dunning;
+mod invariants;
+mod invoices;
+mod lasting;
 mod shard;
+mod shop;
+mod subscriptions;
 
 use books::{Bill, Books, Call};
 use shard::Shard;
