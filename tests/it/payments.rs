@@ -16,11 +16,17 @@ use crate::stage::{
     same, text,
 };
 
+mod collection;
 mod facades;
+mod kills;
 mod meters;
+mod pages;
+mod reversals;
+mod shop;
 pub(crate) mod stand_in;
 mod stripe;
 pub(crate) mod upgrade;
+mod year;
 
 const SECRET: &str = "whsec_of_the_tests";
 const WEBHOOK: &str = "/v1/payments/webhook";

@@ -9,6 +9,7 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options, Probe, until};
 use tokio::sync::Mutex;
 
+pub(crate) mod inbox;
 pub(crate) mod lasting;
 
 pub(crate) use lasting::{listen, shared_nodes};

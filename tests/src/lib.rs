@@ -55,6 +55,8 @@ pub struct Options {
     pub disk_mib: Option<u64>,
     /// Lets the test call [`Cluster::advance_clock`].
     pub has_test_clock: bool,
+    /// The test clock starts so far ahead.
+    pub clock_ahead: Duration,
 }
 
 impl Options {
@@ -143,7 +145,7 @@ impl Cluster {
             Cluster { inner: Arc::new(inner), tenant: None, disks, directory: Some(directory) };
         let mut variables = options.variables.clone();
         if options.has_test_clock {
-            std::fs::write(cluster.clock_file(), "0")?;
+            std::fs::write(cluster.clock_file(), options.clock_ahead.as_millis().to_string())?;
             let failpoint = format!("clock={}", cluster.clock_file().display());
             variables.push(("SKEP_FAILPOINTS".to_owned(), failpoint));
         }

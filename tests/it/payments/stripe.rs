@@ -128,9 +128,9 @@ async fn sessions_count_when_their_money_has_arrived() {
         for (payment, kind, fields, answer, wanted) in [
             (&small, "completed", json!({}), 200, "confirmed"),
             (&small, "expired", json!({}), 200, "confirmed"),
-            (&slow, "completed", json!({"payment_status": "unpaid"}), 200, "pending"),
-            (&slow, "completed", json!({"metadata": {}}), 200, "pending"),
-            (&slow, "completed", json!({"metadata": {"skep_payment": "other"}}), 200, "pending"),
+            (&slow, "completed", json!({"payment_status": "unpaid"}), 200, "processing"),
+            (&slow, "completed", json!({"metadata": {}}), 200, "processing"),
+            (&slow, "completed", json!({"metadata": {"skep_payment": "other"}}), 200, "processing"),
             (&slow, "async_payment_failed", json!({}), 200, "failed"),
             (&slow, "async_payment_succeeded", json!({}), 200, "confirmed"),
             (&abroad, "completed", json!({"amount_total": 999}), 422, "pending"),
