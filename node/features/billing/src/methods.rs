@@ -12,6 +12,7 @@ use protocol::{Name, TenantId, Time};
 use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, KEYS_WRITE};
+use web::boxed;
 use web::error::{HttpResult, Problem};
 use web::json::{BodyDigests, FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
@@ -19,6 +20,7 @@ use web::operations::{Guards, Operations, handler};
 use web::optimistic::{ATTEMPTS_MAX, Cost, contended};
 
 use crate::booking::{self, Changes, conflict};
+use crate::notices::unless_refused;
 use crate::provider::Provider;
 use crate::stripe::events::{id_of, method_of};
 use crate::stripe::{BEGUN_AT, Client, PLAN, Setup, TENANT};
@@ -121,6 +123,25 @@ pub(crate) async fn customer(
     Err(contended())
 }
 
+/// Saves a payment method whose events are lost, and returns whether there was one.
+#[boxed]
+pub(crate) async fn catch_up(
+    app: &App,
+    stripe: Client<'_>,
+    statement: &Statement,
+    call: &RequestInfo,
+) -> Result<bool, Problem> {
+    let Some(customer) = statement.customer.provider_id.as_deref() else { return Ok(false) };
+    let list = stripe.get("/v1/setup_intents", &[("customer", customer)]).await;
+    let list = unless_refused(list)?.unwrap_or_default();
+    let is_news = |setup: &&Value| {
+        setup["status"] == "succeeded" && begun_at(setup) > Some(statement.customer.method_at)
+    };
+    let newest = list["data"].as_array().into_iter().flatten().find(is_news).and_then(id_of);
+    let Some(id) = newest else { return Ok(false) };
+    save(app, &stripe.setup_intent(&id).await?, call).await
+}
+
 /// Saves the payment method of a setup intent, and returns whether it is news.
 pub(crate) async fn save(app: &App, setup: &Value, call: &RequestInfo) -> Result<bool, Problem> {
     let tenant = setup["metadata"][TENANT].as_str().and_then(|it| TenantId::parse(it).ok());
@@ -138,7 +159,7 @@ pub(crate) async fn save(app: &App, setup: &Value, call: &RequestInfo) -> Result
 
 fn saving(app: &App, statement: &Statement, setup: &Value) -> Option<Changes> {
     let customer = &statement.customer;
-    let at = Time(setup["metadata"][BEGUN_AT].as_str()?.parse().ok()?);
+    let at = begun_at(setup)?;
     let provider_id = id_of(&setup["customer"])?;
     let is_foreign = customer.provider_id.as_ref().is_some_and(|own| *own != provider_id);
     if setup["status"] != "succeeded"
@@ -166,4 +187,8 @@ fn saving(app: &App, statement: &Statement, setup: &Value) -> Option<Changes> {
         .and_then(|name| subscription::offered(app, statement, name).ok());
     of_books.extend(plan.map(|plan| Change::Choose(Box::new(plan))));
     Some(Changes { of_books, of_tenant: Vec::new() })
+}
+
+fn begun_at(setup: &Value) -> Option<Time> {
+    setup["metadata"][BEGUN_AT].as_str()?.parse().ok().map(Time)
 }

@@ -165,7 +165,7 @@ async fn payment_of_intent(app: &App, stripe: Client<'_>, intent: &str) -> Resul
 }
 
 /// A restricted API key may lack the right to read.
-fn unless_refused<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+pub(crate) fn unless_refused<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match result {
         Err(Failure::Refused { status: 403 | 404, .. }) => Ok(None),
         other => other.map(Some),

@@ -13,11 +13,12 @@ use web::error::{Code, Problem};
 use super::RETRY_MS;
 use crate::booking::{self, Changes};
 use crate::gateway::Notice;
+use crate::notices::unless_refused;
 use crate::payments::pages;
 use crate::provider::Provider;
 use crate::stripe::Client;
-use crate::stripe::events::{Reversal, notice_of_intent, payment_of};
-use crate::{links, notices};
+use crate::stripe::events::{Reversal, id_of, notice_of_intent, payment_of};
+use crate::{links, methods, notices};
 
 /// No call to Stripe, and no payer on a page that has expired, is still at work after this time.
 const SETTLING_MS: u64 = 300_000;
@@ -41,14 +42,17 @@ pub(super) async fn advance(
     if !is_due(next_date(app, statement)) && customer.processing_minor == 0 {
         return Ok(false);
     }
-    if let Some((stripe, id)) = Provider::stripe(app).zip(customer.provider_id.as_ref()) {
-        let intents = stripe.intents_of(id).await?;
+    if let Some(stripe) = Provider::stripe(app) {
+        let intents = intents(stripe, statement).await?;
         if catch_up(app, stripe, statement, &intents, call).await? {
             return Ok(true);
         }
         if let Some(payment) = pending(statement).find(|it| it.is_charge()) {
             let notice = charge(stripe, statement, payment, intents).await?;
             return notices::apply(app, &notice, call).await.map(|_| true);
+        }
+        if is_due(reviews_at(statement)) && methods::catch_up(app, stripe, statement, call).await? {
+            return Ok(true);
         }
     }
     let changes = if let Some(over) = pending(statement).find(|it| ends_at(it) <= *now) {
@@ -143,6 +147,24 @@ async fn charge(
         return Err(booking::conflict("an outdated charge may still be on its way to Stripe"));
     }
     Ok(Notice { payment_id: payment.id.clone(), status: Status::Expired, ..Notice::default() })
+}
+
+/// The newest intents of a customer. Its list lacks those of pages from before it had an id at Stripe.
+#[boxed]
+async fn intents(stripe: Client<'_>, statement: &Statement) -> Result<Vec<Value>, Problem> {
+    let mut intents = match &statement.customer.provider_id {
+        Some(id) => stripe.intents_of(id).await?,
+        None => Vec::new(),
+    };
+    for payment in &statement.live {
+        let (None, Some(session)) = (&payment.customer, &payment.session) else { continue };
+        let path = format!("/v1/checkout/sessions/{session}");
+        let session = unless_refused(stripe.get(&path, &[]).await)?.unwrap_or_default();
+        if let Some(id) = id_of(&session["payment_intent"]) {
+            intents.extend(unless_refused(stripe.intent(&id).await)?);
+        }
+    }
+    Ok(intents)
 }
 
 /// Books all that Stripe knows and the books do not, and returns whether there was anything.
