@@ -34,8 +34,9 @@ async fn a_new_budget_keeps_the_spending_and_holds_for_both_keys_of_a_rotation()
         let new = &text(&shell.json("key rotate 2 --overlap 600").await?[0], "api_key")?;
         shell.json("key budget 3 20").await?;
         same("raised", [scanned(cluster, old).await?, scanned(cluster, new).await?], [200, 402])?;
-        let empty = call(cluster, 0, &home.key, "PUT", "/v1/keys/3/budget", Some(&json!({})));
-        empty.await?.problem(422, "validation")?;
+        let empty =
+            call(cluster, 0, &home.key, "PUT", "/v1/keys/3/budget", Some(&json!({}))).await?;
+        empty.problem(422, "validation")?;
         let narrow =
             &text(&shell.json("key create narrow --scope keys:write").await?[0], "api_key")?;
         Shell { key: narrow, ..shell }.says(&[("key budget 3 unlimited", 3, "scope")]).await?;
