@@ -269,7 +269,7 @@ async fn keeps_secrets_out_of_logs(cluster: &Cluster) -> Result<()> {
 }
 
 /// Checks every request that the stand-in got.
-async fn are_valid_by_the_document(stripe: &StandIn) -> Result<()> {
+pub(super) async fn are_valid_by_the_document(stripe: &StandIn) -> Result<()> {
     let Some((python, document)) = std::env::var_os(PYTHON).zip(std::env::var_os(DOCUMENT)) else {
         skipped("the OpenAPI document of Stripe", &format!("it needs {PYTHON} and {DOCUMENT}"));
         return Ok(());
