@@ -17,6 +17,7 @@ use crate::stage::{
 };
 
 mod collection;
+mod comparison;
 mod facades;
 mod kills;
 mod meters;
