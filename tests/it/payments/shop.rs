@@ -47,7 +47,7 @@ impl Shop {
         if let Err(error) = Box::pin(script(&mut shop)).await {
             panic!("on {}: {error:#}", shop.today());
         }
-        super::stripe::are_valid_by_the_document(&shop.stripe).await.expect("valid requests");
+        stripe::are_valid_by_the_document(&shop.stripe).await.expect("valid requests");
     }
 
     async fn open(nodes: usize) -> Result<Self> {
