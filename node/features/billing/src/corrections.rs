@@ -78,7 +78,7 @@ async fn correct(
     let Segments((tenant,)) = path?;
     let correction = body.value;
     correction.check()?;
-    // A repetition must not reach Stripe, which keeps its keys for less long.
+    // A repetition gets the first response, although less may be left to refund by now.
     let written = match app.replay_or(Problem::not_found(), tenant, &write).await {
         Err(problem) if problem.code() == Code::NotFound => {
             Box::pin(correction.refund_at_stripe(&app, tenant, &write)).await?;

@@ -7,7 +7,7 @@ use protocol::id::BUCKETS;
 use protocol::records::Write;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
-use web::error::{Problem, internal};
+use web::error::{Code, Problem, internal};
 use web::journal::{Journaled, Repetition, Restored};
 use web::timers::Due;
 
@@ -26,7 +26,8 @@ pub(super) async fn save(
         return Ok(());
     }
     let (at, images) = {
-        let view = group.read().await.map_err(internal)?;
+        // The shard may have got another owner.
+        let view = group.read().await.map_err(|_| Code::NotReady)?;
         (view.time, view.images_of_books(statement.id).map_err(internal)?)
     };
     // Not under the key of the tenant, which goes with its deletion.
