@@ -36,7 +36,7 @@ pub(super) struct Shop {
 }
 
 impl Shop {
-    /// Runs a test from noon of the first day of a month. Invoices are due after a week, and the grace is another.
+    /// Runs a test from the first day of a month. Invoices are due after a week, and the grace is another.
     pub(super) async fn run(
         nodes: usize,
         currency: &str,
@@ -61,10 +61,12 @@ impl Shop {
             .set("mail.from=billing@skep.example")
             .set(&format!("http.public_url={ORIGIN}"))
             .set("payments.plans=metered,small,large");
-        let cluster = Cluster::start(nodes, options.clone()).await?;
-        let shop = Self { cluster, stripe, inbox, options, backups, requests: Cell::new(0) };
-        shop.go_to(shop.next_month()?)?;
-        Ok(shop)
+        let now = jiff::Timestamp::now();
+        let clock_ahead =
+            time_until(now.to_zoned(TimeZone::UTC).date().last_of_month().tomorrow()?, now)?;
+        stripe.account().objects.advance(clock_ahead);
+        let cluster = Cluster::start(nodes, Options { clock_ahead, ..options.clone() }).await?;
+        Ok(Self { cluster, stripe, inbox, options, backups, requests: Cell::new(0) })
     }
 
     async fn offer(&self, currency: &str) -> Result<()> {
@@ -110,10 +112,8 @@ impl Shop {
         Ok(self.today().last_of_month().tomorrow()?)
     }
 
-    /// Moves the clocks to the noon of a day.
     pub(super) fn go_to(&self, day: Date) -> Result<()> {
-        let noon = day.at(12, 0, 0, 0).to_zoned(TimeZone::UTC)?.timestamp();
-        self.pass(noon.duration_since(self.now()).try_into()?)
+        self.pass(time_until(day, self.now())?)
     }
 
     pub(super) fn pass_days(&self, days: u64) -> Result<()> {
@@ -246,8 +246,10 @@ impl Shop {
         Ok(())
     }
 
+    /// Stripe repeats an event until it is accepted.
     pub(super) async fn deliver(&self, event: &Value) -> Result<()> {
-        self.send(&self.signed(event)).await?.ok(200).map(drop).with_context(|| event.to_string())
+        let attempt = async || self.send(&self.signed(event)).await?.ok(200).map(drop);
+        eventually("a receipt", WITHIN, attempt).await.with_context(|| event.to_string())
     }
 
     pub(super) fn signed(&self, event: &Value) -> Request {
@@ -314,4 +316,11 @@ pub(super) fn order_of_plan(plan: Plan) -> Value {
 
 pub(super) fn address(home: &Account) -> String {
     format!("{}@example.com", home.id.to_lowercase())
+}
+
+/// The clocks stop late on a day. A peer's report of its clock that is under way during a jump can leave a shard behind by
+/// a twentieth of the jump, and the shard must have the same date.
+fn time_until(day: Date, now: jiff::Timestamp) -> Result<Duration> {
+    let evening = day.at(23, 0, 0, 0).to_zoned(TimeZone::UTC)?.timestamp();
+    Ok(evening.duration_since(now).try_into()?)
 }

@@ -200,9 +200,13 @@ async fn a_restored_cluster_books_later_payments_and_exports_only_after_its_hold
     let link = json!({"customer": "cus_1", "meters": ["documents"]});
     operator(&old, 0, "PUT", &target, Some(&link)).await?.ok(200)?;
     backup::back_up(&old, 0).await?;
+    // The restore comes first, so that not even the journal has the payment.
+    let restored = tempfile::tempdir()?;
+    backup::skep::restored(to.path(), None, &restored.path().join("node-0/data")).await?;
     let payment = begin(&old, &home, order(700)).await?;
+    old.kill_all().await?;
 
-    let cluster = backup::revived(old, to.path(), &[], options).await?;
+    let cluster = Cluster::revive(restored, old.admin_key()?, old.tenant()?, options).await?;
     for (kind, applied) in [("expired", false), ("completed", true), ("completed", false)] {
         let body = session_event(&payment, kind, &json!({}));
         let now = jiff::Timestamp::now().as_second();
