@@ -4,7 +4,7 @@ import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { browser, start } from './cluster.mjs';
-import { hasFact, hasRow, isFaultless, part, post, press, send } from './forms.mjs';
+import { ADMIN, hasFact, hasRow, isFaultless, openAsAdmin, part, post, press, send } from './forms.mjs';
 import { NASTY, linkOf, openIn } from './tabs.mjs';
 
 const SECRET = 'secret of the test gateway';
@@ -98,13 +98,32 @@ test('a tenant reads, previews and pays an invoice that an operator has credited
   await Promise.all([tab.context().close(), operator.context().close()]);
 });
 
-test('a tenant buys a plan in advance where invoices are not collected', async () => {
-  const tab = await openIn(chromium, linkOf(cluster.nodes[0], cluster.tenant.api_key, 'billing'));
+/** Signs in, reads the state of the account, and pays the first month of a plan. */
+async function buyAfter(words) {
+  const tab = await openAsAdmin(chromium, cluster);
+  await tab.getByText(words).waitFor();
   await send(tab, 'Buy priced', {}, 'Begin the payment');
-  const page = new URL(await tab.getByRole('dialog').getByRole('link').getAttribute('href'));
-  await confirm(page, 4_900);
-  await tab.reload();
+  await confirm(new URL(await tab.getByRole('dialog').getByRole('link').getAttribute('href')), 4_900);
   await tab.getByText('You are on the plan priced.').waitFor();
+  await tab.context().close();
+}
+
+test('an admin buys a plan in advance after a trial, and again after a cancellation', async () => {
+  await cluster.call('POST', '/v1/users', ADMIN);
+  await cluster.call('PUT', '/v1/plans/short', { trial_days: 0 });
+  const expire = () => cluster.call('PUT', `/v1/tenants/${cluster.tenant.id}/plan`, { plan: 'short' });
+  await expire();
+  await buyAfter('Your trial has ended.');
+  await cluster.call('PATCH', '/v1/books/terms', { collect: true });
+  await expire();
+  await cluster.call('DELETE', '/v1/account/plan');
+  await buyAfter('Your plan has ended');
+});
+
+test('a tenant that the operator has suspended learns that paying does not help', async () => {
+  await cluster.call('POST', `/v1/tenants/${cluster.tenant.id}/suspend`);
+  const tab = await openAsAdmin(chromium, cluster);
+  await tab.getByText('The operator has suspended your account.').waitFor();
   await tab.context().close();
 });
 

@@ -3,12 +3,11 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { browser, start, until } from './cluster.mjs';
-import { hasFact, hasRow, isFaultless, part, post, press, send } from './forms.mjs';
+import { ADMIN, hasFact, hasRow, isFaultless, openAsAdmin, part, post, press, send } from './forms.mjs';
 import { startStripe } from './stripe.mjs';
 import { NASTY, linkOf, openIn } from './tabs.mjs';
 
-const ADMIN = { email: 'admin@example.com', role: 'admin', password: 'a long enough password' };
-const LARGE = { base_minor: 49_900, prices: { documents: { included: 2, tiers: [{ up_to: null, unit_micros: 15_000 }] } } };
+const LARGE = { base_minor: 49_900, prices: { documents: { included: 100, tiers: [{ up_to: null, unit_micros: 15_000 }] } } };
 
 let cluster;
 let chromium;
@@ -18,7 +17,7 @@ let tab;
 before(async () => {
   stripe = await startStripe();
   chromium = await browser();
-  cluster = await start({ ...stripe.settings, SKEP_PAYMENTS_PLANS: 'small,large' }, 1);
+  cluster = await start({ ...stripe.settings, SKEP_PAYMENTS_PLANS: 'small,large', SKEP_ENGINE_DELAY_MS: '0' }, 1);
   operator = await openIn(chromium, linkOf(cluster.nodes[0], cluster.key, 'books'));
 }, { timeout: 150_000 });
 after(() => Promise.all([chromium?.close(), cluster?.stop()]));
@@ -33,9 +32,9 @@ function scan(...ids) {
 }
 
 async function completeAtStripe() {
-  await tab.getByRole('dialog').getByRole('link', { name: 'Open the payment page' }).waitFor();
+  await tab.getByRole('dialog').getByRole('link', { name: 'Open the payment page' }).click();
   await stripe.complete(cluster);
-  await tab.reload();
+  await tab.getByRole('link', { name: 'Return' }).click();
 }
 
 test('an operator sets the terms and a price in yen, and finds an overdue invoice', async () => {
@@ -62,10 +61,7 @@ test('an operator sets the terms and a price in yen, and finds an overdue invoic
 });
 
 test('the admin of a suspended tenant signs in and pays an invoice below the minimum', async () => {
-  tab = await openIn(chromium, `${cluster.nodes[0].http}/console/`);
-  await tab.getByLabel('Mail address').fill(ADMIN.email);
-  await tab.getByLabel('Password', { exact: true }).fill(ADMIN.password);
-  await tab.keyboard.press('Enter');
+  tab = await openAsAdmin(chromium, cluster);
   await sees(tab, 'Your account is suspended for unpaid invoices.');
   await sees(tab, '¥1.5 each');
   await isFaultless(tab, 'billing-suspended');
@@ -81,7 +77,7 @@ test('a tenant buys, downgrades, cancels and keeps a plan, and sets its details'
   await send(tab, 'Buy large', {}, 'Go on');
   await completeAtStripe();
   await hasFact(tab, 'Payment method', 'visa 4242');
-  await scan('c', 'd');
+  await scan(...Array.from({ length: 98 }, (_, i) => `c${i}`));
   await cluster.call('PUT', '/v1/plans/large', { ...LARGE, base_minor: 59_900 });
   await send(tab, 'Change to small', {}, 'Change the plan');
   for (const text of ['Your plan changes to small', 'your prices from', '¥59,900 a month']) await sees(tab, text);
@@ -102,7 +98,7 @@ test('a tenant buys, downgrades, cancels and keeps a plan, and sets its details'
 });
 
 test('an operator corrects the books of a customer, which outlive its tenant', async () => {
-  const { id, name } = cluster.tenant;
+  const { tenant_id: id, name } = await cluster.call('GET', '/v1/account');
   await visit(`books/${id}`);
   await send(operator, 'Change tax and address', { 'Tax rate': '8.1' }, 'Save');
   await hasFact(operator, 'Tax', '8.1 %');

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { axe } from './cluster.mjs';
 import { faultsOf } from './faults.mjs';
+import { openIn } from './tabs.mjs';
 
 export const press = (within, name) => within.getByRole('button', { name, exact: true }).click();
 export const part = (tab, name) => tab.locator('section').filter({ has: tab.getByRole('heading', { name }) });
@@ -14,6 +15,17 @@ export async function send(tab, button, fields, act) {
   await press(tab, button);
   for (const [label, value] of Object.entries(fields)) await tab.getByRole('dialog').getByLabel(label).fill(value);
   await press(tab.getByRole('dialog'), act);
+}
+
+export const ADMIN = { email: 'admin@example.com', role: 'admin', password: 'a long enough password' };
+
+/** A new tab in which `ADMIN` signs in. */
+export async function openAsAdmin(chromium, { nodes }) {
+  const tab = await openIn(chromium, `${nodes[0].http}/console/`);
+  await tab.getByLabel('Mail address').fill(ADMIN.email);
+  await tab.getByLabel('Password', { exact: true }).fill(ADMIN.password);
+  await tab.keyboard.press('Enter');
+  return tab;
 }
 
 export async function isFaultless(tab, page) {

@@ -1,4 +1,4 @@
-// The few calls of Stripe that the pages of billing lead to. Nothing opens the addresses of its pages.
+// The few calls of Stripe that the pages of billing lead to.
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -18,6 +18,10 @@ export async function startStripe() {
   const server = createServer(async (request, response) => {
     const form = new URLSearchParams(await text(request));
     const [path] = request.url.split('?');
+    if (path === '/page') {
+      response.writeHead(200, { 'Content-Type': 'text/html' }).end(`<link rel="icon" href="data:,"><a href="${sessions.at(-1).get('success_url')}">Return</a>`);
+      return;
+    }
     const found = path === '/v1/checkout/sessions' ? { id: `cs_${sessions.push(form)}`, url: `${base}/page` } : objects.get(path);
     response.writeHead(found ? 200 : 404, { 'Content-Type': 'application/json' }).end(JSON.stringify(found ?? { error: {} }));
   });

@@ -1,7 +1,7 @@
 // The billing account of a tenant: its state in plain words, its payment method, its address and its spending cap.
-import { session } from '../api.js';
+import { call, session } from '../api.js';
 import { quiet, write } from '../lists.js';
-import { Facts, ask, html, money } from '../parts.js';
+import { Facts, ask, html, money, useData } from '../parts.js';
 import { manage } from '../people/common.js';
 import { Amount, amountOf, partyFields, partyLines, partyOf } from './fields.js';
 import { pageLink } from './payments.js';
@@ -16,8 +16,11 @@ export function Standing({ account, draft }) {
   const { plan, status, next_plan: next, cancels_at: end } = account;
   const isLeaving = Boolean(next) || Date.parse(end) > Date.parse(draft?.ends_at);
   const allowance = draft?.lines.find((/** @type {Row} */ line) => line.meter === 'allowance');
+  /** The account does not show a suspension by the operator. @type {Row} */
+  const me = useData((/** @type {AbortSignal} */ abort) => (session.value.operator || status === 'unpaid' ? null : call('me', { abort })), [status]);
   const keep = () => write('choosePlan', { body: { plan: plan.name } }, `You stay on ${plan.name}`);
   return html`<div class=${`standing ${ALARMING.includes(status) ? 'wrong' : ''}`} role="status"><p><b>${headline(account)}</b></p>
+    ${me.value?.tenant.status === 'suspended' && html`<p class="bad">The operator has suspended your account. A payment does not end that.</p>`}
     ${debtNotes(account).filter(Boolean).map((note) => html`<p>${note}</p>`)}
     ${isLeaving && html`<p>${next ? `Your plan changes to ${next} on ${moment(account.period_ends_at)}.` : `You have cancelled. Your plan ends on ${moment(end)}.`}</p>`}
     ${allowance && html`<p class="warm">Leaving adds ${money(allowance.amount_minor)} to this month's invoice, because you have used more of the included units than your days on the plan pay for.</p>`}

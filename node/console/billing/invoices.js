@@ -7,7 +7,7 @@ import { useState } from '../vendor.js';
 import { Meters } from './chart.js';
 import { partyLines } from './fields.js';
 import { payButton } from './payments.js';
-import { invoiceStatus, meterName, price } from './words.js';
+import { meterName, price, statusOf } from './words.js';
 
 /** @import { Column, Row } from '../lists.js' */
 
@@ -15,7 +15,7 @@ import { invoiceStatus, meterName, price } from './words.js';
 const COLUMNS = [
   ['Number', (one) => html`<a href=${`#/billing/${one.id}`}>${one.number ?? one.id}</a>`, 'wrap'],
   ['Period', (one) => one.period],
-  ['Status', invoiceStatus],
+  ['Status', statusOf],
   ['Due date', (one) => one.due_at && day(one.due_at), 'words'],
   ['Total', (one) => money(one.total.amount_minor), 'num'],
   ['Amount due', (one) => money(one.due_minor), 'num'],
@@ -72,7 +72,7 @@ const difference = (minor) => (minor === 0 ? 'Both plans cost the same so far.' 
 export function Invoice({ id }) {
   const invoice = useRoute('invoice', { path: { id } });
   const one = invoice.value;
-  return html`<${Head} title=${`Invoice ${one?.number ?? one?.period ?? ''}`} text=${one && html`<span class="row">${invoiceStatus(one)} <span class="id wrap">${id}</span></span>`}>
+  return html`<${Head} title=${`Invoice ${one?.number ?? one?.period ?? ''}`} text=${one && html`<span class="row">${statusOf(one)} <span class="id wrap">${id}</span></span>`}>
       ${one && [payButton(one, 'button main'), downloadButton(one, 'button')]}<a class="button" href="#/billing">All invoices</a><//>
     <${Loaded} data=${invoice}>${() => html`<div class="columns"><${Lines} invoice=${one} />
       <${Facts} rows=${facts(one)} /></div>

@@ -1,5 +1,5 @@
 // The plan of a tenant beside those on offer, and the ways to buy, change and cancel it.
-import { useRoute, write } from '../lists.js';
+import { quiet, useRoute, write } from '../lists.js';
 import { Facts, Loaded, ask, html, money, n, some } from '../parts.js';
 import { manage } from '../people/common.js';
 import { saveMethod } from './account.js';
@@ -14,6 +14,8 @@ const OFFERS_MS = 60_000;
 const feeOf = (plan) => plan.base_minor ?? 0;
 /** @param {Row} account */
 const hasEnded = ({ status }) => ['expired', 'cancelled'].includes(status);
+/** The top of the page has the outcome of a change, and the price of leaving. */
+const showStanding = () => setTimeout(() => document.querySelector('h1')?.focus());
 
 /** @param {{ account: Row }} props */
 export function Offers({ account }) {
@@ -59,12 +61,13 @@ const isUpgrade = (account, plan) => hasEnded(account) || Boolean(account.trial_
 function chooseButton(account, plan) {
   const isNow = isUpgrade(account, plan);
   const way = wayTo(account, plan);
+  if (!way) return quiet('Ask the operator for this plan.');
   const verb = isNow && isPaid(plan) ? 'Buy' : 'Change to';
   const title = `${verb} ${plan.name}`;
   const body = html`${prices(plan)}${account.tax_percent > 0 && html`<p>A tax of ${account.tax_percent} % comes on top.</p>`}
-    <p>${way?.text} ${isNow ? 'The plan then begins at once, and its fee is billed by the day.' : `You keep ${account.plan.name} until ${moment(account.period_ends_at)}.`}</p>
+    <p>${way.text} ${isNow ? 'The plan then begins at once, and its fee is billed by the day.' : `You keep ${account.plan.name} until ${moment(account.period_ends_at)}.`}</p>
     ${!isNow && allowanceWarning(account)}`;
-  return way && manage(title, () => ask(title, body, way), isNow ? 'button main' : 'button');
+  return manage(title, () => ask(title, body, way), isNow ? 'button main' : 'button');
 }
 
 /** The way in which this account gets a plan; null if only the operator can give it. @param {Row} account @param {Row} plan */
@@ -72,7 +75,7 @@ function wayTo(account, plan) {
   const method = account.payment_method;
   const isPurchase = isPaid(plan) && isUpgrade(account, plan);
   if (account.collect && (method || !isPurchase)) {
-    const done = () => write('choosePlan', { body: { plan: plan.name } }, `You have chosen ${plan.name}`);
+    const done = () => write('choosePlan', { body: { plan: plan.name } }, `You have chosen ${plan.name}`).then(showStanding);
     return { text: method && `You agree that its invoices are charged to ${method}.`, act: isPurchase ? 'Buy' : 'Change the plan', done };
   }
   if (account.can_save_method) return { text: 'You save a payment method first.', act: 'Go on', done: () => saveMethod(plan.name) };
@@ -93,5 +96,5 @@ const cancel = (account) => ask(`Cancel ${account.plan.name}?`, html`
   <p>It works until ${moment(account.trial_ends_at ?? account.period_ends_at)}, and until then you can take this back. Open invoices stay due.</p>${allowanceWarning(account)}`, {
   act: 'End the plan',
   grave: true,
-  done: () => write('cancelPlan', {}, 'The plan is cancelled'),
+  done: () => write('cancelPlan', {}, 'The plan is cancelled').then(showStanding),
 });

@@ -1,4 +1,4 @@
-// The credits and the payments of a tenant, and the way to pay an open invoice.
+// The credits and the payments of a tenant, and the way to the provider's page.
 import { call } from '../api.js';
 import { List, Table, quiet, write } from '../lists.js';
 import { Command, Loaded, ask, html, money, when, withoutBooks } from '../parts.js';
@@ -44,7 +44,7 @@ async function pay({ id, number, period, total, due_minor: due }) {
   const amount = payable(await call('account', { once: true }).catch(withoutBooks), due);
   const order = `invoice ${number ?? period}`;
   ask(`Pay the ${order}`, html`<p>This begins a payment of <b>${money(amount)}</b>. The invoice is paid when the payment provider confirms it.</p>
-    ${amount > due && html`<p>The provider takes no smaller payment. The other ${money(amount - due)} counts toward your next invoice.</p>`}`, {
+    ${amount > due && html`<p>The provider takes no smaller payment. The other ${money(amount - due)} counts toward your other or later invoices.</p>`}`, {
     act: 'Begin the payment',
     command: `skep payment create ${amount} --order-id ${word(order)} --invoice ${id}`,
     done: () => beginPayment({ amount_minor: amount, currency: total.currency, order_id: order, invoice: id }),
@@ -63,5 +63,5 @@ const showPayment = (payment) => ask('The payment has begun', html`<p>Pay ${mone
     ? html`<p>${pageLink(payment, 'button main')}</p>`
     : html`<p>The provider of this cluster has no page for payments. Give it this id:</p><${Command} text=${payment.id} what="Payment id" />`}`);
 
-/** The address comes from the provider, so only that of a web page becomes a link. @type {(payment: Row, kind?: string) => unknown} */
-export const pageLink = ({ url }, kind) => /^https?:/u.test(url) && html`<a class=${kind} href=${url} target="_blank" rel="noreferrer">Open the payment page</a>`;
+/** The address comes from the provider, so only that of a web page becomes a link. A new tab would return without the session. @type {(payment: Row, kind?: string) => unknown} */
+export const pageLink = ({ url }, kind) => /^https?:/u.test(url) && html`<a class=${kind} href=${url} rel="noreferrer">Open the payment page</a>`;

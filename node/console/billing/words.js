@@ -19,7 +19,7 @@ export const METERS = {
 const FEES = { base: 'Base fee, in days', allowance: 'Included units used before leaving' };
 /** @type {Record<string, string>} */
 const LOOKS = { paid: 'on', confirmed: 'on', active: 'on', open: 'busy', pending: 'busy', processing: 'busy', failed: 'off', overdue: 'off', past_due: 'off', unpaid: 'off' };
-const BALANCES = { open_minor: 'Open', overdue_minor: 'Overdue', processing_minor: 'At the bank', prepaid_minor: 'Prepaid' };
+const BALANCES = { open_minor: 'Open', overdue_minor: 'Overdue', processing_minor: 'Processing', prepaid_minor: 'Prepaid' };
 
 /** @param {string} meter */
 export const meterName = (meter) => FEES[meter] ?? METERS[meter] ?? meter;
@@ -29,8 +29,6 @@ export const price = (micros) => currency.value?.exact.format(micros / 10 ** (cu
 export const moment = (time) => `${day(time)} at ${clock(time).slice(0, 5)}`;
 /** The status of an account, an invoice, a credit or a payment. @param {Row} one */
 export const statusOf = ({ status }) => html`<${State} is=${LOOKS[status] ?? 'wait'}>${status.replace('_', ' ')}<//>`;
-/** @param {Row} invoice */
-export const invoiceStatus = ({ status, due_at: due }, isLate = Date.parse(due) < Date.now()) => statusOf({ status: status === 'open' && isLate ? 'overdue' : status });
 
 /** The status of a payment, with its failure, its refunds and its dispute. @param {Row} payment */
 export function paymentStatus({ status, failure, refunded_minor: refunded, dispute }) {

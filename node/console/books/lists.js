@@ -1,6 +1,6 @@
 // The lists of the books, over all customers or for one, and their download as CSV.
 import { call } from '../api.js';
-import { invoiceStatus, paymentStatus } from '../billing/words.js';
+import { paymentStatus, statusOf } from '../billing/words.js';
 import { List, bad, quiet } from '../lists.js';
 import { attempt, csv, day, download, html, money, when } from '../parts.js';
 
@@ -19,7 +19,7 @@ const CUSTOMER = ['Customer', (one) => html`<a class="name" href=${`#/books/${on
 const COLUMNS = {
   bookInvoices: [
     ['Number', (one) => html`<button type="button" class="link" title="Download" onClick=${() => attempt(() => saveInvoice(one))}>${one.number ?? one.period}</button>`, 'wrap'],
-    ['Status', (one) => invoiceStatus(one, one.overdue)],
+    ['Status', (one) => statusOf(one.overdue ? { status: 'overdue' } : one)],
     ['Due date', (one) => one.due_at && day(one.due_at), 'words'],
     ['Total', (one) => money(one.subtotal_minor + one.tax_minor), 'num'],
     amountColumn('Amount due', 'due_minor'),
