@@ -63,9 +63,7 @@ async fn choose(app: App, caller: Caller<KEYS_WRITE>, body: Json<Choice>) -> Htt
         if is_purchase && statement.customer.method.is_none() {
             return Err(conflict("save a payment method first, or pay the first month in advance"));
         }
-        if is_purchase && statement.customer.suspends_at(&statement.terms).is_some() {
-            return Err(conflict("pay the overdue invoices first"));
-        }
+
         Ok(Change::Choose(Box::new(plan)).into())
     };
     account::change(&app, caller.tenant, &caller.idempotent_write(body.digests), &decide).await
@@ -98,7 +96,16 @@ pub(crate) fn offered(app: &App, statement: &Statement, name: &str) -> Result<Pl
         statement.tenant.iter().filter(|it| it.plan_status(statement.now) != Status::Expired);
     let map = app.map()?;
     let own = running.filter_map(|it| map.plans.get(&it.plan.name).cloned());
-    own.chain(Provider::listed(app)?)
+    let plan = own
+        .chain(Provider::listed(app)?)
         .find(|plan| plan.name() == name)
-        .ok_or_else(|| Problem::invalid("/plan", "is not on offer"))
+        .ok_or_else(|| Problem::invalid("/plan", "is not on offer"))?;
+    let is_upgrade = statement
+        .tenant
+        .as_ref()
+        .is_some_and(|it| plan.is_paid() && it.is_upgrade(&plan, statement.now));
+    if is_upgrade && statement.customer.suspends_at(&statement.terms).is_some() {
+        return Err(conflict("pay the overdue invoices first"));
+    }
+    Ok(plan)
 }
