@@ -46,10 +46,11 @@ impl Context<'_> {
             Kind::Failed => self.failure(entry)?,
             Kind::Overdue => {
                 let end = date(customer.suspends_at(terms)?);
+                let overdue = self.money(self.statement.balance.overdue_minor);
                 (
                     format!("Invoice {number} is overdue"),
                     format!(
-                        "You owe {sum}. Without a payment, your account is suspended on {end}.{pay}"
+                        "You owe {sum}, of which {overdue} are overdue. Without a payment, your account is suspended on {end}.{pay}"
                     ),
                 )
             }
@@ -74,7 +75,17 @@ impl Context<'_> {
                 format!("Credit for invoice {number}"),
                 format!("We have credited {sum}. Reason: {}", entry.note),
             ),
-            Kind::Refunded => ("Refund".into(), format!("We have refunded {sum}.")),
+            Kind::Refunded => (
+                if number.is_empty() {
+                    "Refund".into()
+                } else {
+                    format!("Refund for invoice {number}")
+                },
+                match &*entry.note {
+                    "" => format!("We have refunded {sum}."),
+                    reason => format!("We have refunded {sum}. Reason: {reason}"),
+                },
+            ),
             Kind::Reopened => (
                 format!("Invoice {number} is open again"),
                 format!("Your bank has taken back {sum}.{pay}"),
@@ -89,7 +100,10 @@ impl Context<'_> {
             ),
             Kind::Scheduled => (
                 format!("Your plan for next month is {plan}"),
-                format!("Its fee is {sum} a month, before tax."),
+                format!(
+                    "Its fee is {sum} a month, before tax. {}",
+                    self.prices_text().unwrap_or_default()
+                ),
             ),
             Kind::Repriced => (format!("New prices for the plan {plan}"), self.prices_text()?),
             Kind::TrialEnding => (
@@ -170,7 +184,9 @@ impl Context<'_> {
     }
 
     fn prices_text(&self) -> Option<String> {
-        let month = self.statement.customer.subscription.new_prices_from?;
+        let subscription = &self.statement.customer.subscription;
+        let stays = subscription.next.is_none() && !subscription.is_cancelled;
+        let month = subscription.new_prices_from.filter(|_| stays)?;
         let [old, new] = [&self.tenant.plan, self.listed.as_ref()?]
             .map(|plan| self.money(plan.pricing.base_minor));
         let fee = if old == new {
@@ -186,7 +202,7 @@ impl Context<'_> {
     fn trial_text(&self, fee: &str) -> String {
         if self.tenant.standing.renews {
             return format!(
-                "Your plan then goes on for {fee} a month and its usage, unless you cancel it."
+                "Your plan then goes on for {fee} a month and its usage, before tax, unless you cancel it."
             );
         }
         "To go on, choose a plan and a way to pay.".to_owned()

@@ -156,7 +156,8 @@ impl Book<'_> {
             Some(Next::Plan(chosen)) => {
                 let plan = self.machine.tenants.newest((*chosen).clone());
                 let trial_end = plan.trial_ends(created_at).filter(|_| !plan.is_paid());
-                self.set_plan(plan, trial_end);
+                self.set_plan(plan.priced_as(&chosen), trial_end);
+                self.change_tenant(|tenant| tenant.plan = plan);
                 self.hold_prices(&chosen, true);
             }
             Some(Next::End) => {
