@@ -197,7 +197,7 @@ impl Code {
                 "Use a key with the scope that `detail` names."),
             Self::TenantSuspended => row("tenant_suspended", 403, "the tenant is suspended", false, None,
                 "Pay the overdue invoices that GET /v1/account shows, or else ask the operator. Jobs wait until then."),
-            Self::TrialExpired => row("trial_expired", 403, "the trial has ended", false, None,
+            Self::TrialExpired => row("trial_expired", 403, "the trial or the plan has ended", false, None,
                 "Choose a plan of GET /v1/account/plans to go on; nothing was deleted."),
             Self::CertificateRequired => row("certificate_required", 403, "a client certificate is required", false, None,
                 "Connect with a certificate that one of the node's authorities has signed."),
