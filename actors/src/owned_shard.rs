@@ -61,6 +61,15 @@ impl OwnedShard {
         self.router.active_since()
     }
 
+    /// Gives the cluster the terms of this shard, if a restore has brought it newer ones.
+    pub(crate) async fn share_terms(&self) {
+        let known = self.router.terms().version;
+        let own = self.group.view().billing.terms().filter(|own| own.version > known).cloned();
+        if let Some(terms) = own {
+            self.router.offer_terms(terms).await;
+        }
+    }
+
     /// The terms of the cluster, if the shard has older ones.
     pub(crate) fn newer_terms(&self) -> Option<Box<protocol::billing::terms::Terms>> {
         let own = self.group.view().billing.terms()?.version;

@@ -115,6 +115,14 @@ impl Router {
         self.inner.host.map().borrow().clone()
     }
 
+    /// The meta group refuses terms that it has already.
+    pub(crate) async fn offer_terms(&self, terms: protocol::billing::terms::Terms) {
+        let command = protocol::nodes::Command::SetTerms(Box::new(terms));
+        if let Err(error) = self.inner.host.propose_meta(command).await {
+            tracing::debug!(%error, "terms not shared yet");
+        }
+    }
+
     /// The operator's terms as this node knows them.
     #[must_use]
     pub fn terms(&self) -> protocol::billing::terms::Terms {

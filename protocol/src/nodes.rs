@@ -467,7 +467,7 @@ pub enum Command {
         /// Set while a jump of the clocks waits for its confirmation.
         held_since: Option<Time>,
     },
-    /// Rejected unless their version is the next one.
+    /// Rejected unless their version is higher.
     SetTerms(Box<crate::billing::terms::Terms>),
 }
 

@@ -57,6 +57,9 @@ pub enum Command {
         /// Only from this time on, such as 2027-01-01T00:00:00Z
         #[arg(long, env = "SKEP_SINCE", value_name = "TIME")]
         since: Option<String>,
+        /// Only before this time
+        #[arg(long, env = "SKEP_BEFORE", value_name = "TIME")]
+        before: Option<String>,
     },
 }
 
@@ -75,7 +78,9 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
         Command::Customer(flags) => settings::customer(*flags, &client, output).await,
         Command::Correct(command) => corrections::run(command, &client, output).await,
-        Command::Compare { since } => compare(since.as_deref(), &client, output).await,
+        Command::Compare { since, before } => {
+            compare(since.as_deref(), before.as_deref(), &client, output).await
+        }
     }
 }
 
@@ -85,8 +90,13 @@ async fn summary(client: &Client, output: Output) -> Result<(), Failure> {
     print_parts(&summary.months, MONTH, &summary.currency, output)
 }
 
-async fn compare(since: Option<&str>, client: &Client, output: Output) -> Result<(), Failure> {
-    let comparison = client.compare_books(since).await?.body;
+async fn compare(
+    since: Option<&str>,
+    before: Option<&str>,
+    client: &Client,
+    output: Output,
+) -> Result<(), Failure> {
+    let comparison = client.compare_books(since, before).await?.body;
     print_fields(&comparison, &["payments", "books", "provider"], output)?;
     print_parts(&comparison.differences, DIFFERENCE, &comparison.currency, output)?;
     let count = comparison.differences.len();

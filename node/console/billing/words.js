@@ -1,4 +1,4 @@
-// Meters, amounts below a cent, prices and statuses in words, for the pages of bills, plans and tenants.
+// Meters, prices and statuses in words.
 import { State, clock, currency, day, html, money, n } from '../parts.js';
 
 /** @import { Row } from '../lists.js' */
@@ -27,7 +27,7 @@ export const meterName = (meter) => FEES[meter] ?? METERS[meter] ?? meter;
 export const price = (micros) => currency.value?.exact.format(micros / 10 ** (currency.value.decimals + 4)) ?? '…';
 /** A deadline. It has its time of day, because the tenant's midnight may not be the reader's. @param {string} time */
 export const moment = (time) => `${day(time)} at ${clock(time).slice(0, 5)}`;
-/** The status of an account, an invoice, a credit or a payment. @param {Row} one */
+/** @param {Row} one */
 export const statusOf = ({ status }) => html`<${State} is=${LOOKS[status] ?? 'wait'}>${status.replace('_', ' ')}<//>`;
 
 /** The status of a payment, with its failure, its refunds and its dispute. @param {Row} payment */

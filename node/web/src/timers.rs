@@ -33,6 +33,8 @@ const PANIC_PAUSE: Duration = Duration::from_secs(30);
 /// Most due timers that one search reads from a shard. This exceeds a tenant's limit of schedules or watches, so one
 /// tenant cannot fill the list.
 const DUE_MAX: usize = 4096;
+/// A customer has one timer, and those of all are due when a month ends.
+const CUSTOMERS_MAX: usize = 64;
 
 /// The work for the due records of one queue.
 #[derive(Clone, Copy, Debug)]
@@ -110,7 +112,8 @@ fn due(app: &App, timers: &TimerQueue) -> Vec<((TenantId, RecordId), Group)> {
         let rested = resting.filter(|&tenant| may_work(&view, tenant).is_ok()).flat_map(|tenant| {
             view.timers.resting_from(timers.queue, tenant).take_while(move |(of, _)| *of == tenant)
         });
-        let due = view.timers.woken(timers.queue, now).chain(rested).take(DUE_MAX);
+        let most = if timers.queue == Queue::Customers { CUSTOMERS_MAX } else { DUE_MAX };
+        let due = view.timers.woken(timers.queue, now).chain(rested).take(most);
         found.extend(due.map(|record| (record, group.clone())));
     }
     found

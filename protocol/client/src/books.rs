@@ -227,8 +227,12 @@ impl Client {
     pub async fn compare_books(
         &self,
         since: Option<&str>,
+        before: Option<&str>,
     ) -> Result<Answer<BooksComparison>, ClientError> {
-        self.json(Call::get(BOOKS).segment("comparison").query("since", since)).await
+        self.json(
+            Call::get(BOOKS).segment("comparison").query("since", since).query("before", before),
+        )
+        .await
     }
 
     /// Like [`Self::delete_tenant`], and returns the money that is left.

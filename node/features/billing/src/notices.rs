@@ -91,7 +91,14 @@ async fn consequence(
         app.sync_map().await?;
         return Ok(app.map()?.plans.get(name).map(|plan| Change::Buy(Box::new(plan.clone()))));
     }
-    let saves = payment.source == Source::Link && payment.created_at > statement.customer.method_at;
+    // With a payment method a trial would become a paid plan, which this payer has not asked for.
+    let has_plan = statement
+        .tenant
+        .as_ref()
+        .is_some_and(|it| it.plan_status(statement.now) == protocol::tenants::Status::Active);
+    let saves = payment.source == Source::Link
+        && has_plan
+        && payment.created_at > statement.customer.method_at;
     let Some((stripe, intent)) =
         Provider::stripe(app).zip(payment.intent.as_ref()).filter(|_| saves)
     else {

@@ -78,7 +78,7 @@ impl Tables {
     /// Stores new terms in the meta group.
     pub(in crate::state_machine) fn set_terms(&mut self, terms: Terms) -> Outcome {
         let now = self.terms.get(&()).map_or(0, |terms| terms.version);
-        if terms.version != now + 1 {
+        if terms.version <= now {
             return Err(Refusal::VersionMismatch {
                 expected: terms.version.saturating_sub(1),
                 now,

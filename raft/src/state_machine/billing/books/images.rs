@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use protocol::billing::customers::{Customer, Row};
 use protocol::billing::entries::Entry;
 use protocol::billing::payments::Payment;
+use protocol::billing::terms::Terms;
 use protocol::billing::{Amount, Credit, Invoice, RowId};
 use protocol::codec::{self, CodecError};
 use protocol::plans::Plan;
@@ -43,10 +44,11 @@ enum Saved {
     Payment(Box<Payment>),
     Forgotten(RecordKey),
     Entry(Entry),
+    Terms(Box<Terms>),
 }
 
 impl StateMachine {
-    /// The rows of a customer that the journal lacks, with its plan and its running period.
+    /// The rows of a customer that the journal lacks, with its plan, its running period and the terms.
     pub fn images_of_books(&self, id: TenantId) -> Result<Vec<Vec<u8>>, CodecError> {
         let tables = &self.billing;
         let Some(mut customer) = tables.books.customers.get(&id).map(|it| (**it).clone()) else {
@@ -59,6 +61,7 @@ impl StateMachine {
             .running_rows(id)
             .into_iter()
             .flatten()
+            .chain(tables.terms().cloned().map(Box::new).map(Saved::Terms))
             .chain(unsaved.iter().filter_map(|row| tables.saved(id, row)))
             .peekable();
         let mut images = Vec::new();
@@ -158,6 +161,8 @@ fn put_back(machine: &mut StateMachine, id: TenantId, row: Saved) {
             tables.months.insert((id, account.period.month), month);
             tables.accounts.insert(id, account);
         }
+        Saved::Terms(terms) if tables.terms().is_some_and(|own| own.version >= terms.version) => {}
+        Saved::Terms(terms) => drop(tables.books.terms.insert((), *terms)),
         Saved::Period(number, rows) => tables.add_later_usage(id, number, rows),
         Saved::Invoice(invoice) => tables.invoices.insert((id, invoice.number), invoice),
         Saved::Credit(credit) => tables.credits.insert((id, credit.number), credit),
