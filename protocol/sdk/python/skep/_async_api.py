@@ -33,6 +33,19 @@ from .types import (
     Backup,
     BatchResults,
     Begun,
+    BillingAccount,
+    BillingTerms,
+    BookCustomer,
+    BookEntry,
+    BookInvoice,
+    BookPayment,
+    BooksCompareQuery,
+    BooksComparison,
+    BooksCustomersQuery,
+    BooksEntriesQuery,
+    BooksInvoicesQuery,
+    BooksPaymentsQuery,
+    BooksSummary,
     CertificateRotation,
     CertificateRotationBegun,
     ChangeEmail,
@@ -41,6 +54,7 @@ from .types import (
     ChangeUser,
     Checked,
     CheckLimits,
+    ChoosePlan,
     CitedAnswer,
     Cluster,
     ClusterEvent,
@@ -51,6 +65,7 @@ from .types import (
     ConfirmPasswordReset,
     Consumer,
     ConversationTurn,
+    Correction,
     CreateAccessToken,
     CreateAnalysis,
     CreateDocument,
@@ -141,6 +156,7 @@ from .types import (
     JobsResultsQuery,
     JoinToken,
     Key,
+    KeyBudget,
     KeyDeleted,
     KeyRotation,
     KeysCreateNamedQuery,
@@ -175,6 +191,7 @@ from .types import (
     NewTenant,
     NodeChange,
     Occurrence,
+    Offer,
     OperationsReadyzQuery,
     OperatorKey,
     OutboxListQuery,
@@ -247,6 +264,7 @@ from .types import (
     RotateKeys,
     RotateWebhook,
     RunsListQuery,
+    SavePaymentMethod,
     ScanAnswer,
     ScanDocuments,
     ScanFiles,
@@ -259,8 +277,10 @@ from .types import (
     Session,
     SessionsListQuery,
     SessionTokens,
+    SetKeyBudget,
     SetModelAlias,
     SetTenantPlan,
+    SetupPage,
     ShardDigest,
     ShardsGetDigestQuery,
     SignedUp,
@@ -287,6 +307,9 @@ from .types import (
     Transfer,
     TransferShard,
     Trust,
+    UpdateBillingAccount,
+    UpdateBillingTerms,
+    UpdateCustomer,
     UpdateDocument,
     UpdateIncident,
     UpdateSchedule,
@@ -448,6 +471,66 @@ class AsyncAuditApi(AsyncResource):
 
 
 class AsyncBillingApi(AsyncResource):
+    async def account_get(self) -> BillingAccount:
+        """The plan, the payment method and the debts of the tenant."""
+        call = Call("GET", "/v1/account")
+        return await self._client.json(BillingAccount, call)
+
+    async def account_update(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[UpdateBillingAccount],
+    ) -> BillingAccount:
+        """Set the address for the next invoices, or cap the spending."""
+        call = Call(
+            "PATCH",
+            "/v1/account",
+            body=given(body, "spending_cap_minor"),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(BillingAccount, call)
+
+    async def account_remove_method(self, *, idempotency_key: str | None = None) -> BillingAccount:
+        """Charge the payment method no more. The plan and its invoices go on."""
+        call = Call("DELETE", "/v1/account/payment-method", key=idempotency_key or new_key())
+        return await self._client.json(BillingAccount, call)
+
+    async def account_save_method(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[SavePaymentMethod],
+    ) -> SetupPage:
+        """Begin to save a payment method, to which all later invoices are charged."""
+        call = Call(
+            "POST",
+            "/v1/account/payment-method",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(SetupPage, call)
+
+    async def account_cancel_plan(self, *, idempotency_key: str | None = None) -> BillingAccount:
+        """Cancel the plan at the end of the month or of the trial."""
+        call = Call("DELETE", "/v1/account/plan", key=idempotency_key or new_key())
+        return await self._client.json(BillingAccount, call)
+
+    async def account_choose_plan(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ChoosePlan],
+    ) -> BillingAccount:
+        """Choose a plan: one with a higher fee at once, and another when the month ends."""
+        call = Call("PUT", "/v1/account/plan", body=given(body), key=idempotency_key or new_key())
+        return await self._client.json(BillingAccount, call)
+
+    def account_plans(self) -> AsyncPages[Offer]:
+        """The plans on offer."""
+        call = Call("GET", "/v1/account/plans")
+        return AsyncPages(self._client, Offer, call)
+
     async def credits_list(self) -> Credits:
         """The credits of the tenant, and their balance."""
         call = Call("GET", "/v1/credits")
@@ -497,6 +580,104 @@ class AsyncBillingApi(AsyncResource):
         """One payment."""
         call = Call("GET", f"/v1/payments/{segment(id)}")
         return await self._client.json(Payment, call)
+
+
+class AsyncBooksApi(AsyncResource):
+    async def summary(self) -> BooksSummary:
+        """The revenue, the debts and the payments of all customers, in total and by month."""
+        call = Call("GET", "/v1/books")
+        return await self._client.json(BooksSummary, call)
+
+    async def compare(self, **query: Unpack[BooksCompareQuery]) -> BooksComparison:
+        """Compare the payments of the books with those of Stripe, in both directions."""
+        call = Call("GET", "/v1/books/comparison", query=query)
+        return await self._client.json(BooksComparison, call)
+
+    def customers(self, **query: Unpack[BooksCustomersQuery]) -> AsyncPages[BookCustomer]:
+        """The balances of all customers."""
+        call = Call("GET", "/v1/books/customers", query=query)
+        return AsyncPages(self._client, BookCustomer, call)
+
+    async def customer(self, id: str, /) -> BillingAccount:
+        """The account of a customer."""
+        call = Call("GET", f"/v1/books/customers/{segment(id)}")
+        return await self._client.json(BillingAccount, call)
+
+    async def update_customer(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[UpdateCustomer],
+    ) -> BillingAccount:
+        """Set the tax rate and the address for the next invoices of a customer."""
+        call = Call(
+            "PATCH",
+            f"/v1/books/customers/{segment(id)}",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(BillingAccount, call)
+
+    async def correct(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[Correction],
+    ) -> BillingAccount:
+        """Void or credit an invoice, book a payment by hand, or refund one. The default amount is
+        all that is left.
+        """
+        call = Call(
+            "POST",
+            f"/v1/books/customers/{segment(id)}/corrections",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(BillingAccount, call)
+
+    async def invoice(self, id: str, invoice: str, /) -> Invoice:
+        """One invoice of a customer; a page for printing with `Accept: text/html`."""
+        call = Call("GET", f"/v1/books/customers/{segment(id)}/invoices/{segment(invoice)}")
+        return await self._client.json(Invoice, call)
+
+    def entries(self, **query: Unpack[BooksEntriesQuery]) -> AsyncPages[BookEntry]:
+        """The changes of the money and the plans of all customers."""
+        call = Call("GET", "/v1/books/entries", query=query)
+        return AsyncPages(self._client, BookEntry, call)
+
+    def invoices(self, **query: Unpack[BooksInvoicesQuery]) -> AsyncPages[BookInvoice]:
+        """The closed invoices of all customers."""
+        call = Call("GET", "/v1/books/invoices", query=query)
+        return AsyncPages(self._client, BookInvoice, call)
+
+    def payments(self, **query: Unpack[BooksPaymentsQuery]) -> AsyncPages[BookPayment]:
+        """The payments of all customers."""
+        call = Call("GET", "/v1/books/payments", query=query)
+        return AsyncPages(self._client, BookPayment, call)
+
+    async def terms(self) -> BillingTerms:
+        """The terms on which the cluster sells."""
+        call = Call("GET", "/v1/books/terms")
+        return await self._client.json(BillingTerms, call)
+
+    async def set_terms(
+        self,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[UpdateBillingTerms],
+    ) -> BillingTerms:
+        """Change the terms. Closed invoices keep theirs."""
+        call = Call(
+            "PATCH",
+            "/v1/books/terms",
+            body=given(body, "events_tenant"),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(BillingTerms, call)
 
 
 class AsyncClusterApi(AsyncResource):
@@ -1804,6 +1985,25 @@ class AsyncKeysApi(AsyncResource):
         call = Call("GET", f"/v1/keys/{segment(id)}", query=query)
         return await self._client.json(Key, call)
 
+    async def set_budget(
+        self,
+        id: int,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[SetKeyBudget],
+    ) -> KeyBudget:
+        """Set the budget of a key, or lift it with `null`. The spending under its old budget still
+        counts.
+        """
+        call = Call(
+            "PUT",
+            f"/v1/keys/{segment(id)}/budget",
+            body=given(body, "budget"),
+            key=idempotency_key or new_key(),
+        )
+        return await self._client.json(KeyBudget, call)
+
     async def rotate(
         self,
         id: int,
@@ -2130,7 +2330,9 @@ class AsyncPlansApi(AsyncResource):
         if_match: int | None = None,
         **body: Unpack[PutPlan],
     ) -> Plan:
-        """Make or replace a plan; all its tenants use the new version when the response arrives."""
+        """Make or replace a plan; its tenants have it with the response, but its buyers get new
+        prices after a notice.
+        """
         call = Call(
             "PUT",
             f"/v1/plans/{segment(name)}",
@@ -3359,6 +3561,10 @@ class AsyncSkep(AsyncClient):
     @property
     def billing(self) -> AsyncBillingApi:
         return AsyncBillingApi(self)
+
+    @property
+    def books(self) -> AsyncBooksApi:
+        return AsyncBooksApi(self)
 
     @property
     def cluster(self) -> AsyncClusterApi:

@@ -564,6 +564,283 @@ class Begun:
 
 
 @dataclass(frozen=True, kw_only=True)
+class BillingAccount:
+    """The plan, the payment method and the debts of a tenant."""
+
+    buyer: Party
+    can_save_method: bool
+    """Whether it can save a payment method."""
+    cancels_at: str | None = None
+    """The end of its plan, after a cancellation."""
+    collect: bool
+    """Whether skep charges, reminds and suspends it."""
+    currency: str
+    decimals: int
+    """The digits that an amount has after its point."""
+    name: str
+    new_prices: Offer | None = None
+    new_prices_from: str | None = None
+    """The first month with `new_prices`."""
+    next_charge_at: str | None = None
+    next_plan: str | None = None
+    """Its plan from `period_ends_at` on, after a downgrade."""
+    open_minor: int
+    """The rest of all its open invoices."""
+    overdue_minor: int
+    payment_method: str | None = None
+    """Such as `visa 4242`."""
+    payment_minor_min: int | None = None
+    """A smaller payment is refused; `null` if the cluster has no provider."""
+    period_ends_at: str
+    plan: Offer | None = None
+    prepaid_minor: int
+    processing_minor: int
+    """The payments that its bank is still working on."""
+    provider_id: str | None = None
+    """The id of its customer at Stripe."""
+    spending_cap_minor: int | None = None
+    """Its own limit on the usage of a month, without the base fee and the tax."""
+    status: str
+    """`trial`, `active`, `past_due`, `unpaid` while it is suspended for its debts, `expired`,
+    `cancelled` or `deleted`.
+    """
+    suspends_at: str | None = None
+    """Set from the reminder on."""
+    tax_note: str
+    tax_percent: float
+    tenant_id: str
+    trial_ends_at: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class BillingTerms:
+    """The terms on which the operator sells."""
+
+    collect: bool
+    """Whether skep charges, reminds and suspends customers."""
+    currency: str
+    decimals: int
+    """The digits that an amount has after its point."""
+    due_days: int
+    events_tenant: str | None = None
+    """The tenant whose feed gets all entries as `books.entry`."""
+    footer: str
+    grace_days: int
+    minimum_minor: int
+    """A smaller debt is carried forward."""
+    notice_days: int
+    retry_days: list[int]
+    seller: Party
+    version: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookDifference:
+    """A payment about which the books and Stripe disagree."""
+
+    books_minor: int
+    payment: str
+    provider_id: str | None = None
+    """The id of the payment intent."""
+    provider_minor: int
+    reason: str
+    """`missing_in_books`, `missing_at_provider`, `paid_twice`, `status`, `amount`, `refund` or
+    `dispute`.
+    """
+    tenant_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookEntry:
+    """Something that has happened to the money or the plan of a customer."""
+
+    amount_minor: int
+    at: str
+    currency: str
+    invoice: str | None = None
+    note: str
+    """A reason, the number of an invoice, or the name of a plan."""
+    number: int
+    """Counted from 1 for each customer."""
+    payment: str | None = None
+    tenant_id: str
+    tenant_name: str
+    type: str
+    """Such as `invoice.created` or `payment.refunded`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookInvoice:
+    """A closed invoice in the operator's list."""
+
+    buyer_name: str
+    buyer_tax_id: str
+    currency: str
+    due_at: str | None = None
+    due_minor: int
+    granted_minor: int
+    id: str
+    issued_at: str | None = None
+    number: str | None = None
+    overdue: bool
+    """It is open after its due date, and is no small amount that is carried forward."""
+    paid_at: str | None = None
+    paid_minor: int
+    period: str
+    plan: str | None = None
+    refunded_minor: int
+    status: str
+    """`open`, `paid` or `void`."""
+    subtotal_minor: int
+    tax_minor: int
+    tax_percent: float
+    tenant_id: str
+    tenant_name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookSums:
+    """Invoices count for their period unless they are void, and payments for their day in UTC."""
+
+    credited_minor: int
+    """By the operator's credits and by refunds."""
+    invoiced_minor: int
+    """With tax. It is the sum of `paid_minor`, `credited_minor` and `open_minor`."""
+    open_minor: int
+    paid_minor: int
+    received_minor: int
+    """By confirmed payments."""
+    returned_minor: int
+    """By refunds and lost disputes."""
+    revenue_minor: int
+    """The part of `paid_minor` and `open_minor` that is no tax."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookCustomer(BookSums):
+    """The money of one customer in all months."""
+
+    currency: str
+    deleted: bool
+    overdue_minor: int
+    prepaid_minor: int
+    processing_minor: int
+    suspended: bool
+    """Whether it is suspended for its debts."""
+    tenant_id: str
+    tenant_name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookMonth(BookSums):
+    """The money of all customers in one month."""
+
+    period: str
+    """Such as `2027-01`."""
+
+
+class BooksCompareQuery(TypedDict, total=False):
+    since: datetime | str | None
+    """Only those created at this time or later"""
+    before: datetime | str | None
+    """Only those created before this time"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BooksComparison:
+    """The payments of the books beside those of Stripe. Each amount is net of refunds and lost
+    disputes.
+    """
+
+    books_minor: int
+    currency: str
+    differences: list[BookDifference]
+    payments: int
+    """The number of payments that either side has as received."""
+    provider_minor: int
+
+
+class BooksCustomersQuery(TypedDict, total=False):
+    customer: str | None
+    """Only this tenant, also a deleted one"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """Only `asc`: customer by customer, each with its oldest first"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
+class BooksEntriesQuery(TypedDict, total=False):
+    since: datetime | str | None
+    """Only those created at this time or later"""
+    before: datetime | str | None
+    """Only those created before this time"""
+    customer: str | None
+    """Only this tenant, also a deleted one"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """Only `asc`: customer by customer, each with its oldest first"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
+class BooksInvoicesQuery(TypedDict, total=False):
+    status: Literal["open", "overdue", "paid", "void"] | None
+    """`open` includes the overdue ones"""
+    since: datetime | str | None
+    """Only those whose month begins at this time or later, in UTC"""
+    before: datetime | str | None
+    """Only those whose month begins before this time, in UTC"""
+    customer: str | None
+    """Only this tenant, also a deleted one"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """Only `asc`: customer by customer, each with its oldest first"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
+class BooksPaymentsQuery(TypedDict, total=False):
+    status: Literal["pending", "processing", "confirmed", "failed", "expired"] | None
+    since: datetime | str | None
+    """Only those created at this time or later"""
+    before: datetime | str | None
+    """Only those created before this time"""
+    customer: str | None
+    """Only this tenant, also a deleted one"""
+    limit: int | None
+    """Most items on the page; 50 if absent"""
+    order: Literal["asc", "desc"] | None
+    """Only `asc`: customer by customer, each with its oldest first"""
+    cursor: str | None
+    """`next_cursor` of the page before"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BooksSummary(BookSums):
+    """The money of all customers."""
+
+    currency: str
+    customers: int
+    """It counts deleted tenants too."""
+    decimals: int
+    """The digits that an amount has after its point."""
+    months: list[BookMonth]
+    """The oldest first."""
+    overdue_invoices: int
+    overdue_minor: int
+    prepaid_minor: int
+    """The money that no invoice has used yet."""
+    processing_minor: int
+    """The payments that a bank has not completed yet."""
+    suspended: int
+    """The customers that are suspended for their debts."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Canary:
     """A second version that gets a share of the documents."""
 
@@ -649,6 +926,11 @@ class Checked:
     remaining: int | None = None
     reset_s: int
     """Seconds until the full limit is available again."""
+
+
+class ChoosePlan(TypedDict):
+    plan: str
+    """A plan on offer, or the current one to take back a downgrade or a cancellation"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -845,12 +1127,16 @@ class ConversationTurn:
     question: str
 
 
-@dataclass(frozen=True, kw_only=True)
-class Correction:
-    """A word that no document has, and the similar one that was searched for it."""
-
-    searched: str
-    typed: str
+class Correction(TypedDict):
+    amount_minor: NotRequired[int]
+    """In cents"""
+    invoice: NotRequired[str]
+    """Its id or its number"""
+    payment: NotRequired[str]
+    """For a refund"""
+    reason: str
+    """The customer sees it"""
+    type: Literal["void", "credit", "payment", "refund"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -953,9 +1239,10 @@ class CreateOperatorKey(TypedDict):
 class CreatePayment(TypedDict):
     amount_minor: int
     """In cents"""
-    currency: Literal["USD", "usd"]
+    currency: str
+    """That of the cluster"""
     invoice: NotRequired[str | None]
-    """An open invoice with this total; without one the money becomes a credit"""
+    """An open invoice with this amount due; else the oldest ones are paid"""
     order_id: str
     """A reference of your choice"""
     plan: NotRequired[str | None]
@@ -1033,7 +1320,7 @@ class CreateWatch(TypedDict):
 
 
 class CreateWebhook(TypedDict):
-    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked", "audit.recorded"]]
+    events: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked", "invoice.voided", "invoice.overdue", "invoice.credited", "invoice.reopened", "credit.granted", "payment.failed", "payment.refunded", "dispute.opened", "dispute.won", "dispute.lost", "payment.recovered", "billing.suspended", "billing.resumed", "plan.scheduled", "plan.cancelled", "plan.repriced", "trial.ending", "books.entry", "audit.recorded"]]
     headers: NotRequired[dict[str, str] | None]
     """Headers of each message. Their values cannot be read later"""
     secret: NotRequired[str | None]
@@ -1094,7 +1381,7 @@ class Day:
     cached: int
     calls: int
     cost_micros: int
-    """Millionths of a US dollar."""
+    """10,000 are a cent, or the smallest unit of another currency."""
     date: str
     """Date in the tenant's time zone."""
     documents: int
@@ -1715,7 +2002,7 @@ class FeedEvent:
 
 
 class FeedListQuery(TypedDict, total=False):
-    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked"]] | None
+    types: Sequence[Literal["job.completed", "job.failed", "job.cancelled", "analysis.finding", "schedule.missed", "watch.changed", "watch.failed", "usage.threshold", "invoice.created", "invoice.paid", "payment.confirmed", "document.created", "document.changed", "document.deleted", "redline.refused", "pipeline.completed", "pipeline.failed", "cluster.restored", "incident.opened", "incident.escalated", "incident.acknowledged", "incident.expected", "incident.closed", "user.created", "user.changed", "user.deleted", "key.created", "key.changed", "key.deleted", "plan.changed", "flag.changed", "document.marked", "invoice.voided", "invoice.overdue", "invoice.credited", "invoice.reopened", "credit.granted", "payment.failed", "payment.refunded", "dispute.opened", "dispute.won", "dispute.lost", "payment.recovered", "billing.suspended", "billing.resumed", "plan.scheduled", "plan.cancelled", "plan.repriced", "trial.ending", "books.entry"]] | None
     """Only events of these types"""
     after: int | None
     """Events after this `seq`; 0, the default, begins at the oldest kept"""
@@ -1823,7 +2110,7 @@ class GrantCredit(TypedDict):
     amount_minor: int
     """In cents"""
     expires_at: NotRequired[datetime | str | None]
-    """It pays only for periods that end by then"""
+    """It pays for usage up to that day"""
     reason: str
     """The tenant sees it"""
 
@@ -2100,20 +2387,41 @@ class Invitation:
 class Invoice:
     """The bill for a month, or for the part of it between two closings."""
 
+    buyer: Party | None = None
     credit_minor: int
-    """The part of the lines that credits pay, in cents."""
+    """The part that credits pay at its closing, in cents."""
+    due_at: str | None = None
+    due_minor: int | None = None
+    """The amount that is left to pay now."""
     ends_at: str
     """For a draft, the time of the request."""
+    footer: str | None = None
+    granted_minor: int | None = None
+    """The part that the operator's credits have settled."""
     id: str
+    issued_at: str | None = None
     lines: list[InvoiceLine]
+    number: str | None = None
+    """Counts the invoices of the customer without a gap; `null` for a draft."""
     paid_at: str | None = None
+    paid_minor: int | None = None
+    """The money that it has got and kept, also from prepaid credits."""
     period: str
     """The month, such as `2027-01`."""
+    plan: str | None = None
+    """The plan at its closing."""
+    refunded_minor: int | None = None
+    """The part that was paid and given back."""
+    seller: Party | None = None
     starts_at: str
     status: str
-    """`draft`, `open` or `paid`."""
+    """`draft`, `open`, `paid` or `void`."""
+    subtotal_minor: int | None = None
+    tax_minor: int | None = None
+    tax_note: str | None = None
+    tax_percent: float | None = None
     total: Money
-    """The amount after credits."""
+    """The lines and the tax, less `credit_minor`. It never changes."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2122,9 +2430,10 @@ class InvoiceLine:
 
     amount_minor: int
     meter: str
-    """A meter, or `base` for the base fee, whose quantity is days."""
+    """A meter, `allowance`, or `base` for the base fee, whose quantity is days."""
     quantity: int
     """It counts the included units too."""
+    unit_prices: list[UnitPrice] | None = None
 
 
 class InvoicesUpcomingQuery(TypedDict, total=False):
@@ -2298,6 +2607,15 @@ class Key:
     """The user who has made or rotated the key, also through another key."""
     name: str
     scopes: list[Scope]
+
+
+@dataclass(frozen=True, kw_only=True)
+class KeyBudget:
+    """Response of `PUT /v1/keys/{id}/budget`."""
+
+    budget: int | None = None
+    """The cents that the key may spend in a calendar month; `null` if it has no budget."""
+    key_id: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2727,6 +3045,8 @@ class MbomUnread:
 class Me:
     """Response of `GET /v1/me`."""
 
+    currency: str | None = None
+    """The currency of all amounts in the cluster."""
     key: MyKey
     limits: list[LimitState]
     plan: str
@@ -2751,7 +3071,7 @@ class MeterDay:
     """The use of a meter on one day."""
 
     amount_micros: int
-    """Millionths of a US dollar."""
+    """10,000 are a cent, or the smallest unit of another currency."""
     date: str
     """Date in the tenant's time zone."""
     key_id: int | None = None
@@ -3234,6 +3554,16 @@ class PageSource:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Party:
+    """The seller or the buyer of an invoice. A field that is not known is empty."""
+
+    address: str
+    email: str
+    name: str
+    tax_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class PassageHit(Location):
     """A passage of a document. `text` is the document's from `start` to `end`, counted in
     characters.
@@ -3278,17 +3608,37 @@ class Payment:
     confirmed_at: str | None = None
     created_at: str
     currency: str
+    dispute: str | None = None
+    """`open`, `won` or `lost`."""
     expires_at: str
+    failure: str | None = None
+    """The provider's code for its failure."""
     id: str
     invoice: str | None = None
-    """The invoice that it pays; without one it becomes a credit."""
+    """The invoice that it pays first. The rest pays other open invoices, and then becomes a credit.
+    """
+    lost_minor: int | None = None
+    """The money that a lost dispute has taken back."""
     order_id: str
     plan: str | None = None
     """The plan that the tenant gets with it."""
+    provider_id: str | None = None
+    """The id of its payment intent at Stripe."""
+    refunded_minor: int | None = None
+    source: str | None = None
+    """`checkout`, `automatic` for a charge of the saved payment method, or `manual`."""
     status: str
-    """`pending`, `confirmed`, `failed` or `expired`. Only `confirmed` is final."""
+    """`pending`, `processing`, `confirmed`, `failed` or `expired`. Only `confirmed` is final."""
     url: str | None = None
     """The provider's page on which a person pays."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BookPayment(Payment):
+    """A payment in the operator's list. Its `url` is always `null`."""
+
+    tenant_id: str
+    tenant_name: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -3394,6 +3744,18 @@ class Pricing:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Offer(Pricing):
+    """A plan as a customer sees it."""
+
+    features: list[str]
+    limits: Limits
+    name: str
+    trial_days: int | None = None
+    """Counted from the creation of the tenant."""
+    unit_price_micros: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class Plan(Limits, Pricing):
     """A plan."""
 
@@ -3410,7 +3772,7 @@ class Plan(Limits, Pricing):
     trial_days: int | None = None
     """Length of the trial in days; afterwards, requests of the tenant are rejected."""
     unit_price_micros: int
-    """Price of one unit in millionths of a US dollar."""
+    """Price of one unit; 10,000 are a cent, or the smallest unit of another currency."""
     version: int
 
 
@@ -3686,7 +4048,7 @@ class PutIdentityProvider(TypedDict):
 class PutMeterExport(TypedDict):
     customer: str
     """The id of the customer at Stripe"""
-    meters: Sequence[Literal["requests", "documents", "searches", "answers", "redlines", "pages", "analyses", "stored_mib_days", "ocr_pages"]]
+    meters: Sequence[Literal["requests", "documents", "searches", "answers", "redlines", "pages", "analyses", "stored_mib_days", "ocr_pages", "documents_high", "documents_urgent", "pages_high", "pages_urgent", "analyses_high", "analyses_urgent"]]
     """Each needs a meter at Stripe whose event is named `skep_` and the meter"""
 
 
@@ -3754,7 +4116,7 @@ class PutPlan(TypedDict, total=False):
     """Limits that count requests and never refuse them"""
     trial_days: int | None
     unit_price_micros: int | None
-    """Price of a document in millionths of a US dollar"""
+    """Price of a document; 10,000 are a cent"""
     user_burst: int | None
     """Requests of all sessions of one user at once"""
     user_rate: int | None
@@ -4415,6 +4777,11 @@ class RunsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
 
 
+class SavePaymentMethod(TypedDict, total=False):
+    plan: str | None
+    """A plan on offer, which is chosen when the method is saved"""
+
+
 @dataclass(frozen=True, kw_only=True)
 class ScanAnswer:
     """Response of `POST /v1/scan`."""
@@ -4616,6 +4983,11 @@ class SessionsListQuery(TypedDict, total=False):
     """`next_cursor` of the page before"""
 
 
+class SetKeyBudget(TypedDict, total=False):
+    budget: int | None
+    """Cents per calendar month"""
+
+
 class SetModelAlias(TypedDict):
     canary: NotRequired[ModelCanary | None]
     version: int
@@ -4640,6 +5012,13 @@ class Settings:
     inference_slots: int = field(metadata={"json": "inference.slots"})
     storage_checkpoint_interval_s: int = field(metadata={"json": "storage.checkpoint_interval_s"})
     """Seconds between two checkpoints of a group, if anything changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SetupPage:
+    """The page on which a person saves a payment method."""
+
+    url: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -5077,6 +5456,10 @@ class TenantDeleted:
 
     deleted: bool
     id: str
+    open_minor: int | None = None
+    """The sum of its open invoices, which stay in the books. Absent if it is 0."""
+    prepaid_minor: int | None = None
+    """The money that it has paid and not used. Absent if it is 0."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -5157,7 +5540,7 @@ class Tier:
     """The price of the units after the previous tier."""
 
     unit_micros: int
-    """Millionths of a US dollar."""
+    """10,000 are a cent, or the smallest unit of another currency."""
     up_to: int | None = None
     """The last unit of the tier, counted from the first one that is not included."""
 
@@ -5231,6 +5614,17 @@ class TrustedKey:
 
 
 @dataclass(frozen=True, kw_only=True)
+class UnitPrice:
+    """The units of a line that have one price."""
+
+    average: bool
+    """The units were priced under an earlier plan, or capped by a budget."""
+    quantity: int
+    unit_micros: int
+    """For the base fee, that of a whole month."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Unread:
     """A part of the input that was left out. A verdict says nothing about it."""
 
@@ -5242,6 +5636,44 @@ class Unread:
 class UnreadPart(TypedDict):
     part: str
     reason: str
+
+
+class UpdateBillingAccount(TypedDict, total=False):
+    buyer: dict[str, Any] | None
+    spending_cap_minor: int | None
+    """The most that the usage of a month may cost"""
+
+
+class UpdateBillingTerms(TypedDict, total=False):
+    collect: bool | None
+    """Charge, remind and suspend for the invoices from now on"""
+    currency: str | None
+    """It stays once the books have an amount"""
+    due_days: int | None
+    """From an invoice to its due date"""
+    events_tenant: str | None
+    """Your own tenant, whose feed gets all entries"""
+    footer: str | None
+    """The end of each invoice"""
+    grace_days: int | None
+    """From the reminder to the suspension"""
+    minimum_minor: int | None
+    """A smaller debt is carried forward"""
+    notice_days: int | None
+    """The least notice of new prices"""
+    retry_days: Sequence[int] | None
+    """The pause after each declined charge"""
+    seller: dict[str, Any] | None
+
+
+class UpdateCustomer(TypedDict, total=False):
+    buyer: dict[str, Any] | None
+    collect: bool | None
+    """`false` exempts it from charges and suspensions"""
+    tax_note: str | None
+    """It stands beside the tax"""
+    tax_percent: float | None
+    """To four decimals"""
 
 
 class UpdateDocument(TypedDict, total=False):
@@ -5316,7 +5748,7 @@ class Usage:
 
     cost: Money
     cost_usd: float | None = None
-    """The cost in US dollars, not rounded."""
+    """The cost in whole units of `cost.currency`, not rounded."""
     documents_cached: int
     documents_scanned: int
     meters: dict[str, int] | None = None

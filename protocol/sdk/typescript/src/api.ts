@@ -25,6 +25,19 @@ import type {
   Backup,
   BatchResults,
   Begun,
+  BillingAccount,
+  BillingTerms,
+  BookCustomer,
+  BookEntry,
+  BookInvoice,
+  BookPayment,
+  BooksCompareQuery,
+  BooksComparison,
+  BooksCustomersQuery,
+  BooksEntriesQuery,
+  BooksInvoicesQuery,
+  BooksPaymentsQuery,
+  BooksSummary,
   CertificateRotation,
   CertificateRotationBegun,
   ChangeEmail,
@@ -33,6 +46,7 @@ import type {
   ChangeUser,
   CheckLimits,
   Checked,
+  ChoosePlan,
   CitedAnswer,
   Cluster,
   ClusterEvent,
@@ -43,6 +57,7 @@ import type {
   ConfirmPasswordReset,
   Consumer,
   ConversationTurn,
+  Correction,
   CreateAccessToken,
   CreateAnalysis,
   CreateDocument,
@@ -133,6 +148,7 @@ import type {
   JobsResultsQuery,
   JoinToken,
   Key,
+  KeyBudget,
   KeyDeleted,
   KeyRotation,
   KeyUsage,
@@ -167,6 +183,7 @@ import type {
   NewTenant,
   NodeChange,
   Occurrence,
+  Offer,
   OperationsReadyzQuery,
   OperatorKey,
   OutboxListQuery,
@@ -239,6 +256,7 @@ import type {
   RotateKeys,
   RotateWebhook,
   RunsListQuery,
+  SavePaymentMethod,
   ScanAnswer,
   ScanDocuments,
   ScanFiles,
@@ -251,8 +269,10 @@ import type {
   Session,
   SessionTokens,
   SessionsListQuery,
+  SetKeyBudget,
   SetModelAlias,
   SetTenantPlan,
+  SetupPage,
   ShardDigest,
   ShardsGetDigestQuery,
   SignInOptions,
@@ -279,6 +299,9 @@ import type {
   Transfer,
   TransferShard,
   Trust,
+  UpdateBillingAccount,
+  UpdateBillingTerms,
+  UpdateCustomer,
   UpdateDocument,
   UpdateIncident,
   UpdateSchedule,
@@ -389,6 +412,41 @@ export class AuditApi extends Resource {
 }
 
 export class BillingApi extends Resource {
+  /** The plan, the payment method and the debts of the tenant. */
+  accountGet(options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'GET', path: '/v1/account', options });
+  }
+
+  /** Set the address for the next invoices, or cap the spending. */
+  accountUpdate(body: UpdateBillingAccount = {}, options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'PATCH', path: '/v1/account', body, options });
+  }
+
+  /** Charge the payment method no more. The plan and its invoices go on. */
+  accountRemoveMethod(options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'DELETE', path: '/v1/account/payment-method', options });
+  }
+
+  /** Begin to save a payment method, to which all later invoices are charged. */
+  accountSaveMethod(body: SavePaymentMethod = {}, options?: CallOptions): Promise<SetupPage> {
+    return this.client.json({ method: 'POST', path: '/v1/account/payment-method', body, options });
+  }
+
+  /** Cancel the plan at the end of the month or of the trial. */
+  accountCancelPlan(options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'DELETE', path: '/v1/account/plan', options });
+  }
+
+  /** Choose a plan: one with a higher fee at once, and another when the month ends. */
+  accountChoosePlan(body: ChoosePlan, options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'PUT', path: '/v1/account/plan', body, options });
+  }
+
+  /** The plans on offer. */
+  accountPlans(options?: CallOptions): List<Offer> {
+    return new List(this.client, { method: 'GET', path: '/v1/account/plans', options });
+  }
+
   /** The credits of the tenant, and their balance. */
   creditsList(options?: CallOptions): Listing<Credits> {
     return listing(this.client, { method: 'GET', path: '/v1/credits', options });
@@ -436,6 +494,89 @@ export class BillingApi extends Resource {
   /** One payment. */
   paymentsGet(id: string, options?: CallOptions): Promise<Payment> {
     return this.client.json({ method: 'GET', path: path`/v1/payments/${id}`, options });
+  }
+}
+
+export class BooksApi extends Resource {
+  /** The revenue, the debts and the payments of all customers, in total and by month. */
+  summary(options?: CallOptions): Promise<BooksSummary> {
+    return this.client.json({ method: 'GET', path: '/v1/books', options });
+  }
+
+  /** Compare the payments of the books with those of Stripe, in both directions. */
+  compare(query: BooksCompareQuery = {}, options?: CallOptions): Promise<BooksComparison> {
+    return this.client.json({ method: 'GET', path: '/v1/books/comparison', query, options });
+  }
+
+  /** The balances of all customers. */
+  customers(query: BooksCustomersQuery = {}, options?: CallOptions): List<BookCustomer> {
+    return new List(this.client, { method: 'GET', path: '/v1/books/customers', query, options });
+  }
+
+  /** The account of a customer. */
+  customer(id: string, options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({ method: 'GET', path: path`/v1/books/customers/${id}`, options });
+  }
+
+  /** Set the tax rate and the address for the next invoices of a customer. */
+  updateCustomer(
+    id: string,
+    body: UpdateCustomer = {},
+    options?: CallOptions,
+  ): Promise<BillingAccount> {
+    return this.client.json({
+      method: 'PATCH',
+      path: path`/v1/books/customers/${id}`,
+      body,
+      options,
+    });
+  }
+
+  /**
+   * Void or credit an invoice, book a payment by hand, or refund one. The default amount is all
+   * that is left.
+   */
+  correct(id: string, body: Correction, options?: CallOptions): Promise<BillingAccount> {
+    return this.client.json({
+      method: 'POST',
+      path: path`/v1/books/customers/${id}/corrections`,
+      body,
+      options,
+    });
+  }
+
+  /** One invoice of a customer; a page for printing with `Accept: text/html`. */
+  invoice(id: string, invoice: string, options?: CallOptions): Promise<Invoice> {
+    return this.client.json({
+      method: 'GET',
+      path: path`/v1/books/customers/${id}/invoices/${invoice}`,
+      options,
+    });
+  }
+
+  /** The changes of the money and the plans of all customers. */
+  entries(query: BooksEntriesQuery = {}, options?: CallOptions): List<BookEntry> {
+    return new List(this.client, { method: 'GET', path: '/v1/books/entries', query, options });
+  }
+
+  /** The closed invoices of all customers. */
+  invoices(query: BooksInvoicesQuery = {}, options?: CallOptions): List<BookInvoice> {
+    return new List(this.client, { method: 'GET', path: '/v1/books/invoices', query, options });
+  }
+
+  /** The payments of all customers. */
+  payments(query: BooksPaymentsQuery = {}, options?: CallOptions): List<BookPayment> {
+    return new List(this.client, { method: 'GET', path: '/v1/books/payments', query, options });
+  }
+
+  /** The terms on which the cluster sells. */
+  terms(options?: CallOptions): Promise<BillingTerms> {
+    return this.client.json({ method: 'GET', path: '/v1/books/terms', options });
+  }
+
+  /** Change the terms. Closed invoices keep theirs. */
+  setTerms(body: UpdateBillingTerms = {}, options?: CallOptions): Promise<BillingTerms> {
+    return this.client.json({ method: 'PATCH', path: '/v1/books/terms', body, options });
   }
 }
 
@@ -1449,6 +1590,14 @@ export class KeysApi extends Resource {
     return this.client.json({ method: 'GET', path: path`/v1/keys/${id}`, query, options });
   }
 
+  /**
+   * Set the budget of a key, or lift it with `null`. The spending under its old budget still
+   * counts.
+   */
+  setBudget(id: number, body: SetKeyBudget = {}, options?: CallOptions): Promise<KeyBudget> {
+    return this.client.json({ method: 'PUT', path: path`/v1/keys/${id}/budget`, body, options });
+  }
+
   /** Replace a key by a new one. */
   rotate(id: number, body: RotateKey = {}, options?: CallOptions): Promise<NewKey> {
     return this.client.json({ method: 'POST', path: path`/v1/keys/${id}/rotate`, body, options });
@@ -1681,7 +1830,10 @@ export class PlansApi extends Resource {
     return this.client.json({ method: 'GET', path: path`/v1/plans/${name}`, options });
   }
 
-  /** Make or replace a plan; all its tenants use the new version when the response arrives. */
+  /**
+   * Make or replace a plan; its tenants have it with the response, but its buyers get new prices
+   * after a notice.
+   */
   put(name: string, body: PutPlan = {}, options?: CallOptions): Promise<Plan> {
     return this.client.json({ method: 'PUT', path: path`/v1/plans/${name}`, body, options });
   }
@@ -2558,6 +2710,7 @@ export class Skep extends Client {
   readonly answers = new AnswersApi(this);
   readonly audit = new AuditApi(this);
   readonly billing = new BillingApi(this);
+  readonly books = new BooksApi(this);
   readonly cluster = new ClusterApi(this);
   readonly collections = new CollectionsApi(this);
   readonly consumers = new ConsumersApi(this);

@@ -425,6 +425,272 @@ export interface Begun {
   state: BackupState;
 }
 
+/** The plan, the payment method and the debts of a tenant. */
+export interface BillingAccount {
+  buyer: Party;
+  /** Whether it can save a payment method. */
+  can_save_method: boolean;
+  /** The end of its plan, after a cancellation. */
+  cancels_at?: string | null;
+  /** Whether skep charges, reminds and suspends it. */
+  collect: boolean;
+  currency: string;
+  /** The digits that an amount has after its point. */
+  decimals: number;
+  name: string;
+  new_prices?: Offer | null;
+  /** The first month with `new_prices`. */
+  new_prices_from?: string | null;
+  next_charge_at?: string | null;
+  /** Its plan from `period_ends_at` on, after a downgrade. */
+  next_plan?: string | null;
+  /** The rest of all its open invoices. */
+  open_minor: number;
+  overdue_minor: number;
+  /** Such as `visa 4242`. */
+  payment_method?: string | null;
+  /** A smaller payment is refused; `null` if the cluster has no provider. */
+  payment_minor_min?: number | null;
+  period_ends_at: string;
+  plan?: Offer | null;
+  prepaid_minor: number;
+  /** The payments that its bank is still working on. */
+  processing_minor: number;
+  /** The id of its customer at Stripe. */
+  provider_id?: string | null;
+  /** Its own limit on the usage of a month, without the base fee and the tax. */
+  spending_cap_minor?: number | null;
+  /**
+   * `trial`, `active`, `past_due`, `unpaid` while it is suspended for its debts, `expired`,
+   * `cancelled` or `deleted`.
+   */
+  status: string;
+  /** Set from the reminder on. */
+  suspends_at?: string | null;
+  tax_note: string;
+  tax_percent: number;
+  tenant_id: string;
+  trial_ends_at?: string | null;
+}
+
+/** The terms on which the operator sells. */
+export interface BillingTerms {
+  /** Whether skep charges, reminds and suspends customers. */
+  collect: boolean;
+  currency: string;
+  /** The digits that an amount has after its point. */
+  decimals: number;
+  due_days: number;
+  /** The tenant whose feed gets all entries as `books.entry`. */
+  events_tenant?: string | null;
+  footer: string;
+  grace_days: number;
+  /** A smaller debt is carried forward. */
+  minimum_minor: number;
+  notice_days: number;
+  retry_days: number[];
+  seller: Party;
+  version: number;
+}
+
+/** The money of one customer in all months. */
+export interface BookCustomer extends BookSums {
+  currency: string;
+  deleted: boolean;
+  overdue_minor: number;
+  prepaid_minor: number;
+  processing_minor: number;
+  /** Whether it is suspended for its debts. */
+  suspended: boolean;
+  tenant_id: string;
+  tenant_name: string;
+}
+
+/** A payment about which the books and Stripe disagree. */
+export interface BookDifference {
+  books_minor: number;
+  payment: string;
+  /** The id of the payment intent. */
+  provider_id?: string | null;
+  provider_minor: number;
+  /**
+   * `missing_in_books`, `missing_at_provider`, `paid_twice`, `status`, `amount`, `refund` or
+   * `dispute`.
+   */
+  reason: string;
+  tenant_id: string;
+}
+
+/** Something that has happened to the money or the plan of a customer. */
+export interface BookEntry {
+  amount_minor: number;
+  at: string;
+  currency: string;
+  invoice?: string | null;
+  /** A reason, the number of an invoice, or the name of a plan. */
+  note: string;
+  /** Counted from 1 for each customer. */
+  number: number;
+  payment?: string | null;
+  tenant_id: string;
+  tenant_name: string;
+  /** Such as `invoice.created` or `payment.refunded`. */
+  type: string;
+}
+
+/** A closed invoice in the operator's list. */
+export interface BookInvoice {
+  buyer_name: string;
+  buyer_tax_id: string;
+  currency: string;
+  due_at?: string | null;
+  due_minor: number;
+  granted_minor: number;
+  id: string;
+  issued_at?: string | null;
+  number?: string | null;
+  /** It is open after its due date, and is no small amount that is carried forward. */
+  overdue: boolean;
+  paid_at?: string | null;
+  paid_minor: number;
+  period: string;
+  plan?: string | null;
+  refunded_minor: number;
+  /** `open`, `paid` or `void`. */
+  status: string;
+  subtotal_minor: number;
+  tax_minor: number;
+  tax_percent: number;
+  tenant_id: string;
+  tenant_name: string;
+}
+
+/** The money of all customers in one month. */
+export interface BookMonth extends BookSums {
+  /** Such as `2027-01`. */
+  period: string;
+}
+
+/** A payment in the operator's list. Its `url` is always `null`. */
+export interface BookPayment extends Payment {
+  tenant_id: string;
+  tenant_name: string;
+}
+
+/** Invoices count for their period unless they are void, and payments for their day in UTC. */
+export interface BookSums {
+  /** By the operator's credits and by refunds. */
+  credited_minor: number;
+  /** With tax. It is the sum of `paid_minor`, `credited_minor` and `open_minor`. */
+  invoiced_minor: number;
+  open_minor: number;
+  paid_minor: number;
+  /** By confirmed payments. */
+  received_minor: number;
+  /** By refunds and lost disputes. */
+  returned_minor: number;
+  /** The part of `paid_minor` and `open_minor` that is no tax. */
+  revenue_minor: number;
+}
+
+export interface BooksCompareQuery {
+  /** Only those created at this time or later */
+  since?: Date | string | null | undefined;
+  /** Only those created before this time */
+  before?: Date | string | null | undefined;
+}
+
+/**
+ * The payments of the books beside those of Stripe. Each amount is net of refunds and lost
+ * disputes.
+ */
+export interface BooksComparison {
+  books_minor: number;
+  currency: string;
+  differences: BookDifference[];
+  /** The number of payments that either side has as received. */
+  payments: number;
+  provider_minor: number;
+}
+
+export interface BooksCustomersQuery {
+  /** Only this tenant, also a deleted one */
+  customer?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** Only `asc`: customer by customer, each with its oldest first */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
+export interface BooksEntriesQuery {
+  /** Only those created at this time or later */
+  since?: Date | string | null | undefined;
+  /** Only those created before this time */
+  before?: Date | string | null | undefined;
+  /** Only this tenant, also a deleted one */
+  customer?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** Only `asc`: customer by customer, each with its oldest first */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
+export interface BooksInvoicesQuery {
+  /** `open` includes the overdue ones */
+  status?: 'open' | 'overdue' | 'paid' | 'void' | null | undefined;
+  /** Only those whose month begins at this time or later, in UTC */
+  since?: Date | string | null | undefined;
+  /** Only those whose month begins before this time, in UTC */
+  before?: Date | string | null | undefined;
+  /** Only this tenant, also a deleted one */
+  customer?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** Only `asc`: customer by customer, each with its oldest first */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
+export interface BooksPaymentsQuery {
+  status?: 'pending' | 'processing' | 'confirmed' | 'failed' | 'expired' | null | undefined;
+  /** Only those created at this time or later */
+  since?: Date | string | null | undefined;
+  /** Only those created before this time */
+  before?: Date | string | null | undefined;
+  /** Only this tenant, also a deleted one */
+  customer?: string | null | undefined;
+  /** Most items on the page; 50 if absent */
+  limit?: number | null | undefined;
+  /** Only `asc`: customer by customer, each with its oldest first */
+  order?: 'asc' | 'desc' | null | undefined;
+  /** `next_cursor` of the page before */
+  cursor?: string | null | undefined;
+}
+
+/** The money of all customers. */
+export interface BooksSummary extends BookSums {
+  currency: string;
+  /** It counts deleted tenants too. */
+  customers: number;
+  /** The digits that an amount has after its point. */
+  decimals: number;
+  /** The oldest first. */
+  months: BookMonth[];
+  overdue_invoices: number;
+  overdue_minor: number;
+  /** The money that no invoice has used yet. */
+  prepaid_minor: number;
+  /** The payments that a bank has not completed yet. */
+  processing_minor: number;
+  /** The customers that are suspended for their debts. */
+  suspended: number;
+}
+
 /** A second version that gets a share of the documents. */
 export interface Canary {
   /** Documents out of 1,000. The content of a document decides whether it belongs to them. */
@@ -505,6 +771,11 @@ export interface Checked {
   remaining?: number | null;
   /** Seconds until the full limit is available again. */
   reset_s: number;
+}
+
+export interface ChoosePlan {
+  /** A plan on offer, or the current one to take back a downgrade or a cancellation */
+  plan: string;
 }
 
 /**
@@ -717,10 +988,16 @@ export interface ConversationTurn {
   question: string;
 }
 
-/** A word that no document has, and the similar one that was searched for it. */
 export interface Correction {
-  searched: string;
-  typed: string;
+  /** In cents */
+  amount_minor?: number;
+  /** Its id or its number */
+  invoice?: string;
+  /** For a refund */
+  payment?: string;
+  /** The customer sees it */
+  reason: string;
+  type: 'void' | 'credit' | 'payment' | 'refund';
 }
 
 /** Number of documents by status. */
@@ -820,8 +1097,9 @@ export interface CreateOperatorKey {
 export interface CreatePayment {
   /** In cents */
   amount_minor: number;
-  currency: 'USD' | 'usd';
-  /** An open invoice with this total; without one the money becomes a credit */
+  /** That of the cluster */
+  currency: string;
+  /** An open invoice with this amount due; else the oldest ones are paid */
   invoice?: string;
   /** A reference of your choice */
   order_id: string;
@@ -900,7 +1178,7 @@ export interface CreateWatch {
 }
 
 export interface CreateWebhook {
-  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked' | 'audit.recorded')[];
+  events: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked' | 'invoice.voided' | 'invoice.overdue' | 'invoice.credited' | 'invoice.reopened' | 'credit.granted' | 'payment.failed' | 'payment.refunded' | 'dispute.opened' | 'dispute.won' | 'dispute.lost' | 'payment.recovered' | 'billing.suspended' | 'billing.resumed' | 'plan.scheduled' | 'plan.cancelled' | 'plan.repriced' | 'trial.ending' | 'books.entry' | 'audit.recorded')[];
   /** Headers of each message. Their values cannot be read later */
   headers?: Record<string, string>;
   /** `whsec_` and 16 to 64 bytes in base64; random if absent */
@@ -959,7 +1237,7 @@ export interface DatasetsListQuery {
 export interface Day {
   cached: number;
   calls: number;
-  /** Millionths of a US dollar. */
+  /** 10,000 are a cent, or the smallest unit of another currency. */
   cost_micros: number;
   /** Date in the tenant's time zone. */
   date: string;
@@ -1639,7 +1917,7 @@ export interface FeedEvent {
 
 export interface FeedListQuery {
   /** Only events of these types */
-  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked')[] | null | undefined;
+  types?: ('job.completed' | 'job.failed' | 'job.cancelled' | 'analysis.finding' | 'schedule.missed' | 'watch.changed' | 'watch.failed' | 'usage.threshold' | 'invoice.created' | 'invoice.paid' | 'payment.confirmed' | 'document.created' | 'document.changed' | 'document.deleted' | 'redline.refused' | 'pipeline.completed' | 'pipeline.failed' | 'cluster.restored' | 'incident.opened' | 'incident.escalated' | 'incident.acknowledged' | 'incident.expected' | 'incident.closed' | 'user.created' | 'user.changed' | 'user.deleted' | 'key.created' | 'key.changed' | 'key.deleted' | 'plan.changed' | 'flag.changed' | 'document.marked' | 'invoice.voided' | 'invoice.overdue' | 'invoice.credited' | 'invoice.reopened' | 'credit.granted' | 'payment.failed' | 'payment.refunded' | 'dispute.opened' | 'dispute.won' | 'dispute.lost' | 'payment.recovered' | 'billing.suspended' | 'billing.resumed' | 'plan.scheduled' | 'plan.cancelled' | 'plan.repriced' | 'trial.ending' | 'books.entry')[] | null | undefined;
   /** Events after this `seq`; 0, the default, begins at the oldest kept */
   after?: number | null | undefined;
   /** Instead of `after`: the stored position of this reader */
@@ -1743,7 +2021,7 @@ export interface FlagsEvaluateQuery {
 export interface GrantCredit {
   /** In cents */
   amount_minor: number;
-  /** It pays only for periods that end by then */
+  /** It pays for usage up to that day */
   expires_at?: Date | string;
   /** The tenant sees it */
   reason: string;
@@ -2010,29 +2288,51 @@ export interface Invitation {
 
 /** The bill for a month, or for the part of it between two closings. */
 export interface Invoice {
-  /** The part of the lines that credits pay, in cents. */
+  buyer?: Party;
+  /** The part that credits pay at its closing, in cents. */
   credit_minor: number;
+  due_at?: string | null;
+  /** The amount that is left to pay now. */
+  due_minor?: number;
   /** For a draft, the time of the request. */
   ends_at: string;
+  footer?: string;
+  /** The part that the operator's credits have settled. */
+  granted_minor?: number;
   id: string;
+  issued_at?: string | null;
   lines: InvoiceLine[];
+  /** Counts the invoices of the customer without a gap; `null` for a draft. */
+  number?: string | null;
   paid_at?: string | null;
+  /** The money that it has got and kept, also from prepaid credits. */
+  paid_minor?: number;
   /** The month, such as `2027-01`. */
   period: string;
+  /** The plan at its closing. */
+  plan?: string | null;
+  /** The part that was paid and given back. */
+  refunded_minor?: number;
+  seller?: Party;
   starts_at: string;
-  /** `draft`, `open` or `paid`. */
+  /** `draft`, `open`, `paid` or `void`. */
   status: string;
-  /** The amount after credits. */
+  subtotal_minor?: number;
+  tax_minor?: number;
+  tax_note?: string;
+  tax_percent?: number;
+  /** The lines and the tax, less `credit_minor`. It never changes. */
   total: Money;
 }
 
 /** A line of an invoice. */
 export interface InvoiceLine {
   amount_minor: number;
-  /** A meter, or `base` for the base fee, whose quantity is days. */
+  /** A meter, `allowance`, or `base` for the base fee, whose quantity is days. */
   meter: string;
   /** It counts the included units too. */
   quantity: number;
+  unit_prices?: UnitPrice[];
 }
 
 export interface InvoicesUpcomingQuery {
@@ -2190,6 +2490,13 @@ export interface Key {
   made_by?: string | null;
   name: string;
   scopes: Scope[];
+}
+
+/** Response of `PUT /v1/keys/{id}/budget`. */
+export interface KeyBudget {
+  /** The cents that the key may spend in a calendar month; `null` if it has no budget. */
+  budget?: number | null;
+  key_id: number;
 }
 
 /** Response to a revocation. */
@@ -2571,6 +2878,8 @@ export interface MbomUnread {
 
 /** Response of `GET /v1/me`. */
 export interface Me {
+  /** The currency of all amounts in the cluster. */
+  currency?: string;
   key: MyKey;
   limits: LimitState[];
   plan: string;
@@ -2591,7 +2900,7 @@ export interface MembersChanged {
 
 /** The use of a meter on one day. */
 export interface MeterDay {
-  /** Millionths of a US dollar. */
+  /** 10,000 are a cent, or the smallest unit of another currency. */
   amount_micros: number;
   /** Date in the tenant's time zone. */
   date: string;
@@ -2991,6 +3300,16 @@ export interface Occurrence extends Location {
   version: number;
 }
 
+/** A plan as a customer sees it. */
+export interface Offer extends Pricing {
+  features: string[];
+  limits: Limits;
+  name: string;
+  /** Counted from the creation of the tenant. */
+  trial_days?: number | null;
+  unit_price_micros: number;
+}
+
 export interface OperationsReadyzQuery {
   /** List each check, and how the node is */
   verbose?: boolean | null | undefined;
@@ -3070,6 +3389,14 @@ export interface PageSource {
   url?: string | null;
 }
 
+/** The seller or the buyer of an invoice. A field that is not known is empty. */
+export interface Party {
+  address: string;
+  email: string;
+  name: string;
+  tax_id: string;
+}
+
 /**
  * A passage of a document. `text` is the document's from `start` to `end`, counted in characters.
  */
@@ -3115,14 +3442,27 @@ export interface Payment {
   confirmed_at?: string | null;
   created_at: string;
   currency: string;
+  /** `open`, `won` or `lost`. */
+  dispute?: string | null;
   expires_at: string;
+  /** The provider's code for its failure. */
+  failure?: string | null;
   id: string;
-  /** The invoice that it pays; without one it becomes a credit. */
+  /**
+   * The invoice that it pays first. The rest pays other open invoices, and then becomes a credit.
+   */
   invoice?: string | null;
+  /** The money that a lost dispute has taken back. */
+  lost_minor?: number;
   order_id: string;
   /** The plan that the tenant gets with it. */
   plan?: string | null;
-  /** `pending`, `confirmed`, `failed` or `expired`. Only `confirmed` is final. */
+  /** The id of its payment intent at Stripe. */
+  provider_id?: string | null;
+  refunded_minor?: number;
+  /** `checkout`, `automatic` for a charge of the saved payment method, or `manual`. */
+  source?: string;
+  /** `pending`, `processing`, `confirmed`, `failed` or `expired`. Only `confirmed` is final. */
   status: string;
   /** The provider's page on which a person pays. */
   url?: string | null;
@@ -3197,7 +3537,7 @@ export interface Plan extends Limits, Pricing {
   name: string;
   /** Length of the trial in days; afterwards, requests of the tenant are rejected. */
   trial_days?: number | null;
-  /** Price of one unit in millionths of a US dollar. */
+  /** Price of one unit; 10,000 are a cent, or the smallest unit of another currency. */
   unit_price_micros: number;
   version: number;
 }
@@ -3488,7 +3828,7 @@ export interface PutMeterExport {
   /** The id of the customer at Stripe */
   customer: string;
   /** Each needs a meter at Stripe whose event is named `skep_` and the meter */
-  meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days' | 'ocr_pages')[];
+  meters: ('requests' | 'documents' | 'searches' | 'answers' | 'redlines' | 'pages' | 'analyses' | 'stored_mib_days' | 'ocr_pages' | 'documents_high' | 'documents_urgent' | 'pages_high' | 'pages_urgent' | 'analyses_high' | 'analyses_urgent')[];
 }
 
 export interface PutPipeline {
@@ -3555,7 +3895,7 @@ export interface PutPlan {
   /** Limits that count requests and never refuse them */
   shadow?: ('rate' | 'key_rate' | 'per_minute' | 'per_day' | 'per_month' | 'concurrency' | 'budget' | 'stored_bytes' | 'user_rate')[] | null;
   trial_days?: number | null;
-  /** Price of a document in millionths of a US dollar */
+  /** Price of a document; 10,000 are a cent */
   unit_price_micros?: number;
   /** Requests of all sessions of one user at once */
   user_burst?: number | null;
@@ -4191,6 +4531,11 @@ export interface RunsListQuery {
   cursor?: string | null | undefined;
 }
 
+export interface SavePaymentMethod {
+  /** A plan on offer, which is chosen when the method is saved */
+  plan?: string;
+}
+
 /** Response of `POST /v1/scan`. */
 export interface ScanAnswer {
   page: number;
@@ -4439,6 +4784,11 @@ export interface SessionsListQuery {
   cursor?: string | null | undefined;
 }
 
+export interface SetKeyBudget {
+  /** Cents per calendar month */
+  budget?: number | null;
+}
+
 export interface SetModelAlias {
   canary?: ModelCanary | null;
   version: number;
@@ -4461,6 +4811,11 @@ export interface Settings {
   'inference.slots': number;
   /** Seconds between two checkpoints of a group, if anything changed. */
   'storage.checkpoint_interval_s': number;
+}
+
+/** The page on which a person saves a payment method. */
+export interface SetupPage {
+  url: string;
 }
 
 export type Severity = 'low' | 'medium' | 'high' | 'critical';
@@ -4861,6 +5216,10 @@ export interface TenantCosts {
 export interface TenantDeleted {
   deleted: boolean;
   id: string;
+  /** The sum of its open invoices, which stay in the books. Absent if it is 0. */
+  open_minor?: number | null;
+  /** The money that it has paid and not used. Absent if it is 0. */
+  prepaid_minor?: number | null;
 }
 
 /** The tenant of an API key. */
@@ -4932,7 +5291,7 @@ export interface TextSpan {
 
 /** The price of the units after the previous tier. */
 export interface Tier {
-  /** Millionths of a US dollar. */
+  /** 10,000 are a cent, or the smallest unit of another currency. */
   unit_micros: number;
   /** The last unit of the tier, counted from the first one that is not included. */
   up_to?: number | null;
@@ -4995,6 +5354,15 @@ export interface TrustedKey {
   public_key: string;
 }
 
+/** The units of a line that have one price. */
+export interface UnitPrice {
+  /** The units were priced under an earlier plan, or capped by a budget. */
+  average: boolean;
+  quantity: number;
+  /** For the base fee, that of a whole month. */
+  unit_micros: number;
+}
+
 /** A part of the input that was left out. A verdict says nothing about it. */
 export interface Unread {
   /** Such as `page 3`, or the name of an attachment. */
@@ -5005,6 +5373,44 @@ export interface Unread {
 export interface UnreadPart {
   part: string;
   reason: string;
+}
+
+export interface UpdateBillingAccount {
+  buyer?: Record<string, unknown>;
+  /** The most that the usage of a month may cost */
+  spending_cap_minor?: number | null;
+}
+
+export interface UpdateBillingTerms {
+  /** Charge, remind and suspend for the invoices from now on */
+  collect?: boolean;
+  /** It stays once the books have an amount */
+  currency?: string;
+  /** From an invoice to its due date */
+  due_days?: number;
+  /** Your own tenant, whose feed gets all entries */
+  events_tenant?: string | null;
+  /** The end of each invoice */
+  footer?: string;
+  /** From the reminder to the suspension */
+  grace_days?: number;
+  /** A smaller debt is carried forward */
+  minimum_minor?: number;
+  /** The least notice of new prices */
+  notice_days?: number;
+  /** The pause after each declined charge */
+  retry_days?: number[];
+  seller?: Record<string, unknown>;
+}
+
+export interface UpdateCustomer {
+  buyer?: Record<string, unknown>;
+  /** `false` exempts it from charges and suspensions */
+  collect?: boolean;
+  /** It stands beside the tax */
+  tax_note?: string;
+  /** To four decimals */
+  tax_percent?: number;
 }
 
 export interface UpdateDocument {
@@ -5086,7 +5492,7 @@ export interface UploadedFile extends Versioned {
 /** Response of `GET /v1/usage`. */
 export interface Usage {
   cost: Money;
-  /** The cost in US dollars, not rounded. */
+  /** The cost in whole units of `cost.currency`, not rounded. */
   cost_usd?: number;
   documents_cached: number;
   documents_scanned: number;
