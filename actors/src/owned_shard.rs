@@ -61,13 +61,25 @@ impl OwnedShard {
         self.router.active_since()
     }
 
-    /// Gives the cluster the terms of this shard, if a restore has brought it newer ones.
-    pub(crate) async fn share_terms(&self) {
-        let known = self.router.terms().version;
-        let own = self.group.view().billing.terms().filter(|own| own.version > known).cloned();
-        if let Some(terms) = own {
-            self.router.offer_terms(terms).await;
+    /// Gives the cluster the terms and plans of this shard, if a restore has brought it newer ones.
+    pub(crate) async fn share_restored(&self) {
+        for command in self.restored() {
+            self.router.offer(command).await;
         }
+    }
+
+    fn restored(&self) -> Vec<protocol::nodes::Command> {
+        use protocol::nodes::Command::{SetPlan, SetTerms};
+        let known = self.router.terms().version;
+        let map = self.map();
+        let view = self.group.view();
+        let Some((terms, map)) = view.billing.terms().zip(map) else { return Vec::new() };
+        let older = map.plans.values().filter(|it| it.version < view.tenants.adopted(&it.name));
+        let plans = older.map(|it| SetPlan {
+            plan: Box::new(view.tenants.newest(it.clone())),
+            if_version: Some(it.version),
+        });
+        plans.chain((terms.version > known).then(|| SetTerms(Box::new(terms.clone())))).collect()
     }
 
     /// The terms of the cluster, if the shard has older ones.

@@ -115,11 +115,10 @@ impl Router {
         self.inner.host.map().borrow().clone()
     }
 
-    /// The meta group refuses terms that it has already.
-    pub(crate) async fn offer_terms(&self, terms: protocol::billing::terms::Terms) {
-        let command = protocol::nodes::Command::SetTerms(Box::new(terms));
+    /// Proposes a change that the meta group refuses if it has it already.
+    pub(crate) async fn offer(&self, command: protocol::nodes::Command) {
         if let Err(error) = self.inner.host.propose_meta(command).await {
-            tracing::debug!(%error, "terms not shared yet");
+            tracing::debug!(%error, "change not shared yet");
         }
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::records::{Collection, RecordId, RecordKey};
 use crate::{Digest, TenantId};
 
 /// A part of the API that a plan can close.
@@ -109,11 +108,6 @@ impl Flags {
         origin.and_then(|id| TenantId::parse(id).ok()).unwrap_or(tenant)
     }
 
-    #[must_use]
-    pub fn record() -> RecordId {
-        RecordId::of::<Self>(RecordKey::constant("all"))
-    }
-
     /// The features that are closed to a tenant whose plan has disabled some. The subject of a flag is the tenant.
     #[must_use]
     pub fn closed(&self, tenant: TenantId, disabled: Features) -> Features {
@@ -122,16 +116,6 @@ impl Flags {
             None => disabled.has(*feature),
         };
         Feature::ALL.into_iter().filter(is_closed).collect()
-    }
-}
-
-impl Collection for Flags {
-    const NAME: &'static str = "flags";
-    const IS_PERSONAL: bool = false;
-    const RECORDS_MAX: u64 = 1;
-
-    fn key(&self) -> RecordKey {
-        Self::record().key
     }
 }
 

@@ -15,8 +15,8 @@ use crate::limits::BillingContext;
 use crate::outbox::{Event, Message};
 use crate::prices::Meter;
 
+mod collections;
 mod key;
-mod payments;
 pub mod timers;
 
 pub use key::{BadKey, KEY_BYTES_MAX, RecordKey};

@@ -22,7 +22,7 @@ pub(crate) async fn follow_plans(owned: Arc<OwnedShard>, tenants: Tenants) {
     let mut ticks = raft::ticks::ticks(INTERVAL);
     loop {
         ticks.tick().await;
-        owned.share_terms().await;
+        owned.share_restored().await;
         let plans = newer_plans(&owned).into_iter().map(|plan| Command::Plan(Box::new(plan)));
         for command in owned.newer_terms().map(Command::Terms).into_iter().chain(plans) {
             if let Err(error) = requests::propose(&owned, &tenants, &command, None, None).await {

@@ -86,6 +86,8 @@ pub struct Invoice {
     /// `draft`, `open`, `paid` or `void`.
     pub status: String,
     pub lines: Vec<InvoiceLine>,
+    #[serde(default)]
+    pub unit_prices: Vec<UnitPrice>,
     /// The part that credits pay at its closing, in cents.
     pub credit_minor: u64,
     /// The lines and the tax, less `credit_minor`. It never changes.
@@ -148,6 +150,7 @@ impl From<terms::Party> for Party {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct UnitPrice {
+    pub meter: String,
     pub quantity: u64,
     /// For the base fee, that of a whole month.
     pub unit_micros: u64,
@@ -164,8 +167,6 @@ pub struct InvoiceLine {
     /// It counts the included units too.
     pub quantity: u64,
     pub amount_minor: u64,
-    #[serde(default)]
-    pub unit_prices: Vec<UnitPrice>,
 }
 
 impl Invoice {
@@ -174,6 +175,7 @@ impl Invoice {
     pub fn of(tenant: TenantId, invoice: &billing::Invoice) -> Self {
         let booked = invoice.booked.as_deref().cloned().unwrap_or_default();
         let price = |it: &billing::UnitPrice| UnitPrice {
+            meter: it.item.name().to_owned(),
             quantity: it.quantity,
             unit_micros: it.unit_micros,
             average: it.is_average,
@@ -182,7 +184,6 @@ impl Invoice {
             meter: item.name().to_owned(),
             quantity,
             amount_minor,
-            unit_prices: booked.rates.iter().filter(|it| it.item == item).map(price).collect(),
         };
         Self {
             id: InvoiceId::of(tenant, invoice.number).to_string(),
@@ -191,6 +192,7 @@ impl Invoice {
             ends_at: invoice.ends_at.to_string(),
             status: invoice.status.name().to_owned(),
             lines: invoice.lines.iter().map(line).collect(),
+            unit_prices: booked.rates.iter().map(price).collect(),
             credit_minor: invoice.credit_minor,
             total: Money {
                 amount_minor: invoice.total_minor(),

@@ -182,9 +182,9 @@ impl Customer {
         debts.into_iter().find(is_enough)?.due_at
     }
 
-    /// The debts that are past their due date. A small one that is carried forward is not.
+    /// The debts that are past their due date. Those that are carried forward or being debited are not.
     pub fn overdue(&self, terms: &Terms, now: Time) -> impl Iterator<Item = (u64, Debt)> {
-        let is_late = self.late_from(terms, 0).is_some_and(|at| at <= now);
+        let is_late = self.late_from(terms, self.processing_minor).is_some_and(|at| at <= now);
         let debts = self.debts.iter().map(|(&number, &debt)| (number, debt));
         debts.filter(move |(_, debt)| {
             debt.due_at.is_some_and(|at| at <= now) && (is_late || !debt.is_collected)

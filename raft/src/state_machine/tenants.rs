@@ -71,7 +71,8 @@ impl Tables {
     }
 
     /// The newer one of the plan in a command and the adopted version.
-    pub(super) fn newest(&self, plan: Plan) -> Plan {
+    #[must_use]
+    pub fn newest(&self, plan: Plan) -> Plan {
         match self.plans.get(&plan.name).filter(|adopted| adopted.version > plan.version) {
             Some(adopted) => adopted.clone(),
             None => plan,
@@ -272,4 +273,12 @@ pub(super) fn adopt(machine: &mut StateMachine, plan: &Plan) -> Outcome {
         }
     }
     Ok(Reply::Done)
+}
+
+/// Like [`adopt`], for a version from the journal. It has the notices too, and the tenants whose prices are held.
+pub(super) fn adopt_as_restored(machine: &mut StateMachine, plan: &Plan) {
+    machine.tenants.plans.insert(plan.name.clone(), plan.clone());
+    let is_behind = |it: &&Tenant| it.plan.name == plan.name && !books::holds_prices(machine, it);
+    let behind: Vec<_> = machine.tenants.after(None).filter(is_behind).map(|it| it.id).collect();
+    behind.into_iter().for_each(|id| change(machine, id, |tenant| tenant.plan = plan.clone()));
 }

@@ -11,7 +11,7 @@ async fn invoices_are_charged_reminded_of_and_paid_by_their_links() {
         a_payment_ends_a_suspension(shop).await.context("suspension")?;
         a_bank_gets_its_customer(shop).await.context("authentication")?;
         a_small_amount_is_carried_forward(shop).await.context("small amount")?;
-        lost_events_suspend_nobody(shop).await.context("lost events")?;
+        lost_events_suspend_no_payer(shop).await.context("lost events")?;
         shop.is_balanced().await
     })
     .await;
@@ -107,7 +107,7 @@ async fn a_small_amount_is_carried_forward(shop: &Shop) -> Result<()> {
     shop.has_paid(&home, &[76]).await
 }
 
-async fn lost_events_suspend_nobody(shop: &Shop) -> Result<()> {
+async fn lost_events_suspend_no_payer(shop: &Shop) -> Result<()> {
     // Neither of these two is a customer at Stripe.
     let (by_card, invoice) = shop.debtor(700).await?;
     shop.complete(&shop.page(&by_card, order_for(&invoice, 700)).await?, Bank::Pays)?;

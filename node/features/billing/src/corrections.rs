@@ -42,7 +42,7 @@ enum Kind {
     Refund,
 }
 
-request_schemas!(Correction = "Correction");
+request_schemas!(Correction = "CorrectBooks");
 
 impl FromShape for Correction {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
@@ -208,6 +208,6 @@ impl Correction {
         (1..=left_minor)
             .contains(&part)
             .then_some(part)
-            .ok_or_else(|| conflict(format!("only {left_minor} cents are left")))
+            .ok_or_else(|| conflict(format!("amount_minor may be at most {left_minor}")))
     }
 }

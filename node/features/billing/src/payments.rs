@@ -2,7 +2,6 @@
 //! provider after it, so no event can name a payment that skep does not know.
 
 use api::List;
-use api::records::{Resource, Versioned};
 use axum::http::StatusCode;
 use base::clock;
 pub use protocol::billing::payments::{Order, Payment};
@@ -10,7 +9,6 @@ use protocol::billing::{self, terms};
 use protocol::records::{self, Collection, RecordKey};
 use protocol::versions::ProtocolRange;
 use protocol::{Name, TenantId};
-use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
 use web::error::{Code, HttpResult, Limited, Problem};
@@ -38,28 +36,6 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(create), Guards::WRITE.while_suspended())
         .with(handler!(list), Guards::READ.while_suspended())
         .with(handler!(get), Guards::READ.while_suspended())
-}
-
-/// A payment in a list, whose status depends on the clock.
-#[derive(Serialize, Deserialize)]
-struct Listed(Payment);
-
-impl Collection for Listed {
-    const NAME: &'static str = Payment::NAME;
-    const IS_PERSONAL: bool = Payment::IS_PERSONAL;
-    const RECORDS_MAX: u64 = Payment::RECORDS_MAX;
-
-    fn key(&self) -> RecordKey {
-        self.0.key()
-    }
-}
-
-impl Resource for Listed {
-    type Shown = api::billing::Payment;
-
-    fn show(self, _: Versioned) -> api::billing::Payment {
-        shown(self.0)
-    }
 }
 
 /// A payment of a tenant with its version; 404 if there is none.
@@ -242,7 +218,8 @@ async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<Create>) -> Http
     params(Query<Read<Page>>),
     responses((status = 200, description = "A page", body = List<api::billing::Payment>)))]
 async fn list(app: App, caller: Caller<USAGE_READ>, Query(page): Query<Read<Page>>) -> HttpResult {
-    app.list_records::<Listed>(caller.tenant, None, page).await
+    let show = |_, record: records::Record| record.value().ok().map(shown);
+    app.record_page(caller.tenant, (Some(Payment::NAME), None), page, show).await
 }
 
 /// One payment

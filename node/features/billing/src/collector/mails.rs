@@ -46,11 +46,11 @@ impl Context<'_> {
             Kind::Failed => self.failure(entry)?,
             Kind::Overdue => {
                 let end = date(customer.suspends_at(terms)?);
-                let overdue = self.money(self.statement.balance.overdue_minor);
+                let owed = self.money(self.statement.balance.sums.open_minor);
                 (
                     format!("Invoice {number} is overdue"),
                     format!(
-                        "You owe {sum}, of which {overdue} are overdue. Without a payment, your account is suspended on {end}.{pay}"
+                        "You owe {owed}, of which {sum} are overdue. Without a payment, your account is suspended on {end}.{pay}"
                     ),
                 )
             }

@@ -50,8 +50,8 @@ fn facts(invoice: &Invoice) -> String {
         value.map(|it| format!("<dt>{name}<dd>{}", escaped(it))).unwrap_or_default()
     };
     [
-        fact("Date of issue", invoice.issued_at.as_deref().map(date)),
-        fact("Due date", invoice.due_at.as_deref().map(date)),
+        fact("Date of issue", invoice.issued_at.as_deref().map(date).as_deref()),
+        fact("Due date", invoice.due_at.as_deref().map(date).as_deref()),
         fact("Period", Some(&format!("{}, {span}", invoice.period))),
         fact("Plan", invoice.plan.as_deref()),
         fact("ID", Some(&invoice.id)),
@@ -76,7 +76,7 @@ fn charges(invoice: &Invoice) -> String {
     let sum = |name: &str, sign: &str, minor: u64| {
         format!("<tr><td colspan=3>{name}<td>{sign}{}", amount(minor, currency))
     };
-    let mut rows: String = invoice.lines.iter().map(|it| line(it, currency)).collect();
+    let mut rows: String = invoice.lines.iter().map(|it| line(it, invoice)).collect();
     rows += &sum("Subtotal", "", invoice.subtotal_minor);
     if invoice.tax_percent > 0.0 || !invoice.tax_note.is_empty() {
         rows += &sum(&format!("Tax {}%", invoice.tax_percent), "", invoice.tax_minor);
@@ -91,10 +91,14 @@ fn charges(invoice: &Invoice) -> String {
     )
 }
 
-fn line(line: &InvoiceLine, currency: &str) -> String {
+fn line(line: &InvoiceLine, invoice: &Invoice) -> String {
+    let currency = &invoice.total.currency;
+    let mut own: Vec<_> = invoice.unit_prices.iter().filter(|it| it.meter == line.meter).collect();
+    // Included units come first, and tiers mostly fall.
+    own.sort_by_key(|it| (it.unit_micros > 0, std::cmp::Reverse(it.unit_micros)));
     let is_base = line.meter == Item::Base.name();
     let mut prices = Vec::new();
-    for price in &line.unit_prices {
+    for price in own {
         let part = if price.quantity == line.quantity {
             String::new()
         } else {
@@ -147,8 +151,8 @@ fn unit_price(micros: u64, currency: &str) -> String {
     format!("{whole}{point}{fraction}")
 }
 
-fn date(time: &str) -> &str {
-    time.split_once('T').map_or(time, |(date, _)| date)
+fn date(time: &str) -> String {
+    format!("{} (UTC)", time.split_once('T').map_or(time, |(date, _)| date))
 }
 
 fn minute(time: &str) -> String {

@@ -164,7 +164,7 @@ pub(crate) fn method_of(intent: &Value) -> Option<Method> {
     let method = &intent["payment_method"];
     let kind = method["type"].as_str()?;
     if is_single_use(method) {
-        let attempt = intent.get("latest_attempt").unwrap_or(&intent["latest_charge"]);
+        let attempt = intent.get("latest_attempt").unwrap_or_else(|| &intent["latest_charge"]);
         let details = &attempt["payment_method_details"][kind];
         let label = format!("sepa debit {}", details["iban_last4"].as_str().unwrap_or_default());
         let id = id_of(&details["generated_sepa_debit"])?;

@@ -73,7 +73,8 @@ fn errors_of(reason: &Value) -> Errors {
     for kind in reason["error_types"].as_array().into_iter().flatten() {
         for sample in kind["sample_errors"].as_array().into_iter().flatten() {
             let request = &sample["request"];
-            let identifier = request["identifier"].as_str().or(request["idempotency_key"].as_str());
+            let identifier =
+                request["identifier"].as_str().or_else(|| request["idempotency_key"].as_str());
             samples.extend(
                 identifier.map(|it| Sample { identifier: it.to_owned(), code: code_of(kind) }),
             );

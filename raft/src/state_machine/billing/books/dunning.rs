@@ -40,7 +40,9 @@ impl Book<'_> {
         let invoice = self.customer.collected().next().map(|(number, _)| number);
         if self.has_come(self.customer.reminds_at(&self.terms)) {
             self.customer.dunning.reminded_at = Some(self.now);
-            self.enter(Entry { invoice, ..Kind::Overdue.entry(owed, "") });
+            let overdue =
+                self.customer.overdue(&self.terms, self.now).map(|(_, it)| it.amount_minor).sum();
+            self.enter(Entry { invoice, ..Kind::Overdue.entry(overdue, "") });
         }
         if self.has_come(self.customer.suspends_at(&self.terms)) && !tenant.standing.is_unpaid {
             self.change_tenant(|tenant| tenant.standing.is_unpaid = true);

@@ -13,7 +13,7 @@ use protocol::codec::{self, CodecError};
 use protocol::plans::Plan;
 use protocol::records::{RecordKey, Write};
 use protocol::tenants::Standing;
-use protocol::{CommandTime, TenantId, Time};
+use protocol::{CommandTime, Name, TenantId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::state_machine::billing::{Account, Monthly, Tables};
@@ -35,6 +35,9 @@ enum Saved {
         plan: Box<Plan>,
         trial_ends_at: Option<Time>,
         standing: Standing,
+        time_zone: Option<Name>,
+        /// Its plan with the prices for new customers.
+        listed: Option<Box<Plan>>,
     },
     Account(Box<Account>, Monthly),
     /// The ledger of a period, without its API keys.
@@ -87,6 +90,8 @@ impl StateMachine {
                 plan: Box::new(tenant.plan.clone()),
                 trial_ends_at: tenant.trial_ends_at,
                 standing: tenant.standing,
+                time_zone: tenant.time_zone.clone(),
+                listed: self.tenants.plans.get(&tenant.plan.name).cloned().map(Box::new),
             },
             Saved::Account(account.clone(), month),
             self.billing.saved(id, &Row::Period(account.period.number))?,
@@ -135,10 +140,13 @@ impl Tables {
 
 /// A customer whose tenant the backup lacks comes back as that of a deleted one.
 pub(super) fn restore(machine: &mut StateMachine, image: &[u8]) {
-    let Ok(Image { id, customer, rows }) = codec::decode(image) else { return };
+    let Ok(Image { id, mut customer, rows }) = codec::decode(image) else { return };
     let customers = &mut machine.billing.books.customers;
     if customers.get(&id).is_some_and(|known| known.revision > customer.revision) {
         return;
+    }
+    if machine.tenants.get(id).is_none() {
+        customer.details.buyer.email.clear();
     }
     customers.insert(id, Box::new(customer));
     rows.into_iter().for_each(|row| put_back(machine, id, row));
@@ -150,11 +158,18 @@ fn put_back(machine: &mut StateMachine, id: TenantId, row: Saved) {
     let tables = &mut machine.billing;
     match row {
         Saved::Account(..) | Saved::Period(..) if !exists => {}
-        Saved::Tenant { plan, trial_ends_at, standing } => tenants::change(machine, id, |tenant| {
-            tenant.plan = *plan;
-            tenant.trial_ends_at = trial_ends_at;
-            tenant.standing = standing;
-        }),
+        Saved::Tenant { plan, trial_ends_at, standing, time_zone, listed } => {
+            if let Some(listed) = listed.filter(|it| it.version > machine.tenants.adopted(&it.name))
+            {
+                tenants::adopt_as_restored(machine, &listed);
+            }
+            tenants::change(machine, id, |tenant| {
+                tenant.time_zone = time_zone;
+                tenant.plan = *plan;
+                tenant.trial_ends_at = trial_ends_at;
+                tenant.standing = standing;
+            });
+        }
         Saved::Account(mut account, month) => {
             // The open jobs are those of the backup.
             account.pending = tables.accounts.remove(&id).map(|it| it.pending).unwrap_or_default();

@@ -197,3 +197,15 @@ fn without_collection_only_a_buyer_keeps_its_prices() {
         assert_eq!(shop.tenant().plan.pricing.base_minor, fee);
     }
 }
+
+#[test]
+fn announced_prices_outlive_a_restore() {
+    let mut shop = Shop::new(&small());
+    let backup = shop.shard.machine.clone();
+    raise_fee(&mut shop);
+    let journal = super::lasting::save(&mut shop);
+    super::lasting::restore(&mut shop, &backup, &journal);
+    wait_for_may(&mut shop);
+    assert_eq!(shop.billed(), [2_200, 6_000]);
+    assert_eq!(shop.entered(Kind::Repriced), [6_000]);
+}
