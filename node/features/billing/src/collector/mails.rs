@@ -86,6 +86,12 @@ impl Context<'_> {
                     reason => format!("We have refunded {sum}. Reason: {reason}"),
                 },
             ),
+            Kind::Recovered => (
+                "Money has come back to your account".into(),
+                format!(
+                    "A refund or a chargeback of {sum} did not go through. The money counts for your invoices."
+                ),
+            ),
             Kind::Reopened => (
                 format!("Invoice {number} is open again"),
                 format!("Your bank has taken back {sum}.{pay}"),
@@ -117,7 +123,6 @@ impl Context<'_> {
             | Kind::Disputed
             | Kind::Won
             | Kind::Lost
-            | Kind::Recovered
             | Kind::Cancelled => return None,
         };
         let seller = &terms.seller;
