@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 
 use protocol::versions::{self, ProtocolRange};
 use tests::tree::{read, root, sources};
@@ -182,6 +183,40 @@ fn links_in_the_manual_lead_to_pages_and_headings() {
     none(&broken);
 }
 
+/// mdBook leaves out a page that the summary lacks, without a warning.
+#[test]
+fn the_summary_and_the_index_have_every_page() {
+    let lists = ["SUMMARY.md", "README.md"];
+    let pages = pages_below(&root().join("node/docs"));
+    let mut missing = Vec::new();
+    for list in lists {
+        let text = read(&root().join("node/docs").join(list));
+        for page in pages.iter().filter(|page| !lists.contains(&page.as_str())) {
+            if !text.contains(&format!("]({page})")) {
+                missing.push(format!("node/docs/{list} has no link to {page}"));
+            }
+        }
+    }
+    none(&missing);
+}
+
+/// Pages in the manual's folder and in its direct subfolders. Deeper files are the samples of guides.
+fn pages_below(manual: &Path) -> Vec<String> {
+    let mut paths = names_in(manual);
+    for folder in names_in(manual).iter().filter(|name| manual.join(name).is_dir()) {
+        let names = names_in(&manual.join(folder));
+        paths.extend(names.iter().map(|name| format!("{folder}/{name}")));
+    }
+    paths.retain(|path| path.ends_with(".md"));
+    paths
+}
+
+fn names_in(folder: &Path) -> Vec<String> {
+    let entries = fs::read_dir(folder).expect("a folder of the manual");
+    let names = entries.map(|entry| entry.expect("its entries can be read").file_name());
+    names.map(|name| name.into_string().expect("names are ASCII")).collect()
+}
+
 /// Checks every word of every page, and reports all that do not exist.
 fn check(kind: &str, exists: impl Fn(&str) -> bool) {
     let mut missing = Vec::new();
@@ -242,9 +277,7 @@ fn quoted(cell: &str) -> Option<&str> {
 pub(crate) fn pages() -> Vec<(String, String)> {
     let mut paths: Vec<String> = OTHER_PAGES.into_iter().map(str::to_owned).collect();
     for folder in ["node/docs", "node/docs/operate"] {
-        for entry in fs::read_dir(root().join(folder)).expect("a folder of the manual") {
-            let name = entry.expect("its entries can be read").file_name();
-            let name = name.to_str().expect("names are ASCII");
+        for name in names_in(&root().join(folder)) {
             if name.ends_with(".md") {
                 paths.push(format!("{folder}/{name}"));
             }
