@@ -111,7 +111,7 @@ impl Outbox {
         let response = self.send(owned, tenant, delivery, receiver).await;
         let status = response.as_ref().ok().map(|response| response.status);
         let retry_after = response.as_ref().ok().and_then(Response::retry_after);
-        let is_gone = status == Some(GONE) && receiver.is_webhook();
+        let is_gone = status == Some(GONE);
         let (outcome, command) = match response.and_then(|response| accepted(response.status)) {
             Ok(()) => ("delivered", Command::Delivered(id)),
             Err(error) if is_gone || age >= self.dead_after => {

@@ -105,13 +105,9 @@ impl Receiver {
         self.keys.iter().map(sign).collect::<Vec<_>>().join(" ")
     }
 
-    pub(super) fn is_webhook(&self) -> bool {
-        self.webhook.is_some()
-    }
-
     /// A callback has only the time limit of the outbound client.
     pub(super) fn timeout(&self) -> Duration {
-        if self.is_webhook() { WEBHOOK_TIMEOUT } else { Duration::MAX }
+        if self.webhook.is_some() { WEBHOOK_TIMEOUT } else { Duration::MAX }
     }
 
     /// Pauses a webhook and writes this to the audit. If the proposal is lost, the next failed message repeats it.

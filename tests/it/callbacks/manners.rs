@@ -8,6 +8,27 @@ use super::*;
 const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
 #[tier::api]
+async fn a_callback_that_gets_410_is_not_sent_again() -> Result<()> {
+    let listener = listen().await?;
+    let address = listener.local_addr()?;
+    let router = axum::Router::new().fallback(async || StatusCode::GONE);
+    tokio::spawn(axum::serve(listener, router).into_future());
+    on_shared_nodes(async |cluster| {
+        let client = cluster.clients()?;
+        submit(&client, &job(&format!("http://{address}/callback"))).await?;
+        eventually("the dead letter", WITHIN, async || {
+            let outbox: Value = client.json(Call::get("/v1/outbox")).await?.body;
+            let message = &outbox["data"][0];
+            ensure!(message["status"] == "dead" && message["attempts"] == 1, "{outbox}");
+            Ok(())
+        })
+        .await
+    })
+    .await;
+    Ok(())
+}
+
+#[tier::api]
 async fn a_receiver_sets_the_pause_and_410_pauses_its_webhook() -> Result<()> {
     let listener = listen().await?;
     let receiver =
