@@ -36,8 +36,10 @@ const SAMPLES: [(&str, &str); 4] = [
     ),
 ];
 
+/// Names the version of the package, because later ones have an uploader of telemetry.
 const GET_RUNTIME: &str = "ONNX Runtime was not found here; it is usually faster than the built-in engine. To get it, \
-    run `pip install --no-deps --target DIR onnxruntime` on each node, and set inference.library to DIR/onnxruntime/capi";
+    run `pip install --no-deps --target DIR onnxruntime==1.28.0` on each node, and set inference.library to \
+    DIR/onnxruntime/capi";
 
 /// The results of one precision on one engine.
 struct Run {
@@ -76,7 +78,7 @@ pub(super) fn print(int8: &Converted, float: &Converted, output: Output) -> Resu
         built_in.map_err(|why| Failure::failed(format!("the model does not run: {why}")))?;
     match report(EngineChoice::Ort, "ONNX Runtime") {
         Ok(ms) if ms < built_in => {
-            output.note("ONNX Runtime is faster here: give nodes its path in inference.library")
+            output.note("ONNX Runtime is faster here, and nodes use it if they find its library")
         }
         Ok(_) => {}
         Err(why) => {
