@@ -326,6 +326,9 @@ impl Problem {
         if self.is_used_up() && interface.is_some_and(|it| it.is_used_up_402) {
             self.code = Code::PlanLimit;
         }
+        if self.code == Code::Validation && interface.is_some_and(|it| it.is_invalid_400) {
+            self.code = Code::Malformed;
+        }
         self.more.interface = interface;
         self
     }
@@ -420,6 +423,9 @@ impl Problem {
         }
         if let Some(limited) = &self.more.limit {
             limited.announce(headers);
+        }
+        if let Some(interface) = self.more.interface {
+            (interface.advise)(headers, &self.body(instance, request_id));
         }
         if let Some(version) = self.more.websocket_version {
             headers.insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(version));

@@ -22,6 +22,10 @@ pub struct Interface {
     pub decorate: fn(&mut HeaderMap, Option<&str>),
     /// Adds the fields that its clients read to a problem.
     pub extend: fn(&mut Value, &api::error::Problem),
+    /// Adds the headers that tell its clients what to do about a problem.
+    pub advise: fn(&mut HeaderMap, &api::error::Problem),
+    /// Its clients expect 400 for a mistake in the body, instead of 422.
+    pub is_invalid_400: bool,
     /// Its clients repeat a 429, and take 402 for a plan that is used up.
     pub is_used_up_402: bool,
 }
@@ -30,7 +34,14 @@ impl Interface {
     /// An interface whose responses have skep's headers and problems.
     #[must_use]
     pub const fn plain(prefix: &'static str) -> Self {
-        Self { prefix, decorate: |_, _| {}, extend: |_, _| {}, is_used_up_402: false }
+        Self {
+            prefix,
+            decorate: |_, _| {},
+            extend: |_, _| {},
+            advise: |_, _| {},
+            is_invalid_400: false,
+            is_used_up_402: false,
+        }
     }
 
     /// The interface whose prefix a path has.
