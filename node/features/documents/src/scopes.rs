@@ -3,7 +3,7 @@
 use actors::indexes::SearchResponse;
 use api::search::{NoticeReason, SearchNotice};
 use protocol::documents::search::{
-    DEFAULT_ENCODER, Gap, Lookup, PassageQuery, Request, Scope, Tag,
+    DEFAULT_ENCODER, Gap, Lookup, Part, PassageQuery, Request, Scope, Tag,
 };
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
@@ -11,7 +11,8 @@ use protocol::versions::ProtocolRange;
 use search::filter::{Condition, has_operator};
 use serde_json::Value;
 use web::app::App;
-use web::error::{Code, Outcome, Problem};
+use web::boxed;
+use web::error::{Code, Outcome, Problem, internal};
 use web::grants::Viewpoint;
 use web::json::Object;
 use web::query::Parameters;
@@ -92,6 +93,22 @@ pub(crate) fn notice(gap: Gap, scope: &Scope) -> SearchNotice {
 pub(crate) fn only(scope: &Scope, id: DocumentId) -> Scope {
     let is_named = scope.documents.as_ref().is_none_or(|ids| ids.contains(&id));
     Scope { documents: Some(Vec::from_iter(is_named.then_some(id))), ..scope.clone() }
+}
+
+/// Whether the caller sees no document in a collection. Always `false` while nodes before protocol 17 cannot tell.
+#[boxed]
+pub async fn lacks_collection(
+    app: &App,
+    viewpoint: &Viewpoint,
+    name: RecordKey,
+) -> Result<bool, Problem> {
+    if app.check_protocol(ProtocolRange::SCOPES).is_err() {
+        return Ok(false);
+    }
+    let first = Lookup::List(Part { after: None, ascending: true, limit: 1 });
+    let (response, _) = look_up(app, viewpoint, Scope::of_collection(Some(name)), first).await?;
+    let SearchResponse::Listed(listed) = response else { return Err(internal(())) };
+    Ok(listed.documents.is_empty() && listed.last.is_none())
 }
 
 pub(crate) async fn look_up(

@@ -22,12 +22,14 @@ use web::{boxed, model_choice};
 
 use super::pairs::{self, Pairs};
 
+mod long_texts;
+
 /// Texts that an inference slot gets at a time. Other tenants wait for the batch that a slot has begun.
 const BATCH_TEXTS_MAX: usize = 8;
 /// Longest time for the vectors of one request. Soon after it the request loses its concurrency slot.
 const TIME_MAX: Duration = Duration::from_secs(45);
 
-/// The encoder of this name, if the tenant may use it, or else the one of the search.
+/// The encoder of this name, if the tenant may use it, or else the one of the search. 404 for an unknown name.
 #[boxed]
 pub async fn encoder(
     app: &App,
@@ -41,6 +43,12 @@ pub async fn encoder(
         }
         return app.map()?.models.encoder(DEFAULT_ENCODER).ok_or_else(crate::scopes::no_encoder);
     };
+    if !app.map()?.models.models.contains_key(name) {
+        app.sync_map().await?;
+        if !app.map()?.models.models.contains_key(name) {
+            return Err(Problem::not_found());
+        }
+    }
     model_choice::usable(app, caller.key().map(|key| &key.tenant), name, "/model").await?;
     let encoder = app.map()?.models.encoder(name.as_str());
     encoder.ok_or_else(|| Problem::invalid("/model", "must name an encoder"))
@@ -74,10 +82,32 @@ async fn vectors(
     encoder: Encoder,
     texts: &[String],
 ) -> Result<Vec<Arc<[f32]>>, Problem> {
+    let parts = Vec::from_iter(texts.iter().map(|text| long_texts::parts(text)));
+    let all = parts.concat();
+    let mut of_parts = in_batches(app, grant, encoder, &all).await?.into_iter();
+    let mut vectors = Vec::with_capacity(texts.len());
+    for (at, parts) in parts.iter().enumerate() {
+        let own = Vec::from_iter(of_parts.by_ref().take(parts.len()));
+        if own.iter().any(|vector| vector.is_empty()) {
+            return Err(Problem::invalid(
+                format!("/input/{at}"),
+                "the encoder cannot read this text",
+            ));
+        }
+        vectors.push(long_texts::mean(parts, &own));
+    }
+    Ok(vectors)
+}
+
+async fn in_batches(
+    app: &App,
+    grant: Grant,
+    encoder: Encoder,
+    texts: &[&str],
+) -> Result<Vec<Arc<[f32]>>, Problem> {
     let mut vectors = Vec::with_capacity(texts.len());
     for batch in texts.chunks(BATCH_TEXTS_MAX) {
-        let batch: Vec<_> = batch.iter().map(String::as_str).collect();
-        match app.system.indexes.encoders.embed(grant, encoder, &batch).await {
+        match app.system.indexes.encoders.embed(grant, encoder, batch).await {
             Ok(made) => vectors.extend(made),
             Err(IndexError::Slot(SlotError::Overloaded)) => return Err(Code::Overloaded.into()),
             Err(error) => {
@@ -86,12 +116,7 @@ async fn vectors(
             }
         }
     }
-    match vectors.iter().position(|vector| vector.is_empty()) {
-        Some(at) => {
-            Err(Problem::invalid(format!("/input/{at}"), "the encoder cannot read this text"))
-        }
-        None => Ok(vectors),
-    }
+    Ok(vectors)
 }
 
 /// How well each text fits a question, from 0 to 1. It counts as a search if it succeeds.
