@@ -3,7 +3,7 @@
 use api::error::Problem;
 use axum::http::header::{X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS};
 use axum::http::{HeaderMap, HeaderValue};
-use serde_json::{Value, json};
+use serde_json::Value;
 use web::foreign::Interface;
 use web::served::X_REQUEST_ID;
 
@@ -12,7 +12,7 @@ pub const INTERFACES: &[Interface] = &[
     Interface { is_used_up_402: true, ..Interface::plain("apfa") },
     Interface::plain("lakera"),
     Interface::plain("litellm"),
-    Interface { extend: openai_problem, ..Interface::plain("openai") },
+    crate::openai::INTERFACE,
     Interface::plain("redline"),
     Interface {
         decorate: sentinel_headers,
@@ -34,18 +34,6 @@ fn anno_problem(fields: &mut Value, problem: &Problem) {
     fields["error"] = if problem.status == 400 { "invalid_request" } else { &problem.code }.into();
     fields["message"] = problem.detail.as_str().into();
     fields["retryAfter"] = problem.retry_after_ms.map(|ms| ms.div_ceil(1000)).into();
-}
-
-fn openai_problem(fields: &mut Value, problem: &Problem) {
-    let kind = if problem.status < 500 { "invalid_request_error" } else { "server_error" };
-    let first = problem.errors.first();
-    let message = first.map(|first| format!("{}: {}", first.pointer, first.detail));
-    fields["error"] = json!({
-        "message": message.as_ref().unwrap_or(&problem.detail),
-        "type": kind,
-        "code": problem.code,
-        "param": first.and_then(|first| first.pointer.split('/').nth(1)),
-    });
 }
 
 fn sentinel_headers(headers: &mut HeaderMap, _: Option<&str>) {

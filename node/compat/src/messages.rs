@@ -34,7 +34,7 @@ pub(crate) struct Content {
 }
 
 impl Role {
-    fn of(name: &str) -> Self {
+    pub(crate) fn of(name: &str) -> Self {
         match name {
             "system" | "developer" => Self::System,
             "user" => Self::User,

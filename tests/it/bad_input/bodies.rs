@@ -57,8 +57,10 @@ pub(super) fn cases(route: &Route) -> Vec<Case> {
         let claim = format!("{name}: a body of {what}");
         cases.push(Case::new(claim, request().json(body), 400, "malformed"));
     }
+    let is_of_openai = route.operation.path.starts_with("/openai/");
+    let (status, code) = if is_of_openai { (400, "malformed") } else { (422, "validation") };
     let invalid =
-        |body: &str| Case::new(format!("{name}: {body}"), request().json(body), 422, "validation");
+        |body: &str| Case::new(format!("{name}: {body}"), request().json(body), status, code);
     cases.extend(NO_OBJECTS.map(|body| invalid(body).at("")));
     // The parser refuses this number before any field is read.
     cases.push(invalid(r#"{"surprise":1e400}"#).at("/surprise"));

@@ -12,7 +12,8 @@ const UPLOAD: &str = "/v1/models/{name}/versions";
 /// Beginning of the routes that take a form.
 const FORM: &str = "/apfa/documents/upload";
 /// Routes that read documents although their method is that of a write.
-const SEARCHES: [&str; 8] = [
+const SEARCHES: [&str; 9] = [
+    "/openai/v1/responses",
     "/openai/v1/chat/completions",
     "/v1/search",
     "/v1/answers",
@@ -277,7 +278,7 @@ fn guard(method: &str, path: &str) -> Result<Guard> {
         (_, "/redline/" | "/smartcompute/health" | "/smartcompute/metrics") => Guard::Open,
         (_, "/v1/keys/users") => Guard::Open,
         (_, "/report/{id}") => Guard::Tenant(Some("scan")),
-        (_, "/mcp" | "/openai/v1/models") => Guard::Tenant(None),
+        (_, "/mcp" | "/openai/v1/models" | "/openai/v1/models/{id}") => Guard::Tenant(None),
         (_, "/v1/usage/me") => Guard::Tenant(Some("usage:read")),
         (_, path) if SEARCHES.contains(&path) => Guard::Tenant(Some("jobs:read")),
         (_, path) if path.starts_with("/openai/") => Guard::Tenant(Some("scan")),

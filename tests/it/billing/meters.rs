@@ -37,6 +37,7 @@ fn questions(lease: &str) -> Vec<Row> {
         answer("POST /apfa/generate-advice", query()),
         answer("POST /apfa/generate-advice/async", query()),
         answer("POST /anno/v1/semantic/rag", query()),
+        answer("POST /openai/v1/responses", json!({"model": "documents", "input": QUESTION})),
         answer(
             "POST /openai/v1/chat/completions",
             json!({"model": "documents", "messages": messages}),

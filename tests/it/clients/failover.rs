@@ -68,7 +68,7 @@ async fn each_interface_goes_on_at_another_node_with_all_that_was_acknowledged()
                 "/results/0/id",
                 json!("ferry"),
             ),
-            ("/openai/v1/chat/completions".into(), Some(chat), "/choices/0/message/content", rent),
+            ("/openai/v1/chat/completions".into(), Some(chat), "/citations/0/text", rent),
             (
                 "/openai/v1/moderations".into(),
                 Some(json!({"input": ATTACK})),

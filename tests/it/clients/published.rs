@@ -3,6 +3,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use crate::stage::{on_shared_nodes, same, skipped, unlimited_account};
 const CLIENTS: &str = "SKEP_CLIENTS_PYTHON";
 /// Names a Python with `litellm[proxy]`.
 const LITELLM: &str = "SKEP_LITELLM_PYTHON";
+/// Names a folder with the `node_modules` of the clients, and with `openai.yml`, the published schema.
+const OPENAI: &str = "SKEP_OPENAI_CLIENTS";
 /// The node, as the page names it.
 const SHOWN_NODE: &str = "http://127.0.0.1:7700";
 const CHECK_WITHIN: Duration = Duration::from_secs(240);
@@ -35,6 +38,17 @@ async fn the_mcp_client_calls_every_tool_over_http_and_stdio() {
 async fn the_openai_client_moderates_and_chats_and_the_retrievers_find_passages() {
     let Some(python) = python(CLIENTS, "the openai client and the retrievers") else { return };
     on_shared_nodes(async |cluster| check(cluster, &python, "retrieval").await).await;
+}
+
+#[tier::programs]
+async fn the_default_calls_of_four_clients_show_a_source_and_fit_the_schema_of_openai() {
+    let what = "the default calls of OpenAI's clients";
+    let Some(python) = python(CLIENTS, what) else { return };
+    if std::env::var_os(OPENAI).is_none() {
+        skipped(what, &format!("{OPENAI} names no folder"));
+        return;
+    }
+    on_shared_nodes(async |cluster| check(cluster, &python, "defaults").await).await;
 }
 
 #[tier::models]
@@ -100,7 +114,7 @@ fn python(variable: &str, what: &str) -> Option<OsString> {
     python
 }
 
-/// Runs a script for a new tenant, in a folder that has the page, the SDK and the link `bin/skep`.
+/// Runs a script for a new tenant, in a folder that has the page, the SDK and links to programs and packages.
 async fn check(cluster: &Cluster, python: &OsString, script: &str) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let home = folder.path();
@@ -112,6 +126,14 @@ async fn check(cluster: &Cluster, python: &OsString, script: &str) -> Result<()>
     succeeded("cp", copy.arg(home).output().await?)?;
     fs::create_dir(home.join("bin"))?;
     std::os::unix::fs::symlink(tests::binary()?, home.join("bin/skep"))?;
+    if let Some(clients) = std::env::var_os(OPENAI) {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let node = std::env::split_paths(&path).map(|it| it.join("node")).find(|it| it.is_file());
+        std::os::unix::fs::symlink(node.context("node is not installed")?, home.join("bin/node"))?;
+        for name in ["node_modules", "openai.yml"] {
+            std::os::unix::fs::symlink(Path::new(&clients).join(name), home.join(name))?;
+        }
+    }
 
     let key = unlimited_account(cluster, script).await?.key;
     let mut command = Command::new(python);

@@ -87,6 +87,7 @@ fn twins(page: &str) -> Vec<(Call, Vec<Call>)> {
                     "POST /openai/v1/chat/completions",
                     json!({"model": "documents", "messages": asked, "stream": true}),
                 ),
+                ("POST /openai/v1/responses", json!({"model": "documents", "input": QUESTION})),
                 ("POST /apfa/generate-advice", query.clone()),
                 ("POST /apfa/generate-advice/async", query.clone()),
                 ("POST /anno/v1/semantic/rag", query.clone()),

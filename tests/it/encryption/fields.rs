@@ -118,6 +118,7 @@ fn additions(document: &str, docx: &str, provider: &Provider) -> Value {
     let documents = json!([{"id": WORD, "content": WORD}]);
     json!({
         "POST /mcp": {"id": WORD, "method": "tools/call", "params": {"name": "search", "arguments": {"query": WORD}}},
+        "POST /openai/v1/responses": {"input": WORD},
         "POST /openai/v1/chat/completions": {"messages": [{"role": "user", "content": WORD}]},
         "POST /apfa/documents/semantic-search": {"search_terms": [WORD]},
         "POST /smartcompute/create-payment": {"amount_usd": 5},

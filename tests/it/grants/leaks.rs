@@ -23,7 +23,7 @@ const EXTERNAL_ID: &str = "plan";
 const CONVERSATION: &str = "plans";
 
 /// Operations that show the secret to the owner. They prove that the requests reach the document.
-const REVEALING: [&str; 19] = [
+const REVEALING: [&str; 20] = [
     "GET /v1/documents",
     "GET /v1/documents/search",
     "GET /v1/documents/{id}",
@@ -42,6 +42,7 @@ const REVEALING: [&str; 19] = [
     "POST /v1/extract",
     "POST /anno/v1/semantic/search",
     "POST /openai/v1/chat/completions",
+    "POST /openai/v1/responses",
     "POST /mcp",
 ];
 
@@ -157,6 +158,7 @@ fn additions(document: &str, file: &str) -> Value {
         "POST /openai/v1/chat/completions": {"messages": [{"role": "user", "content": question}]},
         "POST /openai/v1/embeddings": {"input": "a"},
         "POST /openai/v1/moderations": {"input": "a"},
+        "POST /openai/v1/responses": {"input": question},
         "POST /openai/v1/rerank": {"documents": ["a"]},
         "POST /apfa/documents/semantic-search": {"search_terms": [ASKED]},
         "POST /v1/documents": {"text": "a"},

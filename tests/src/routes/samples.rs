@@ -89,6 +89,9 @@ pub(super) fn sample(route: &str) -> Option<Value> {
         "POST /openai/v1/embeddings" | "POST /openai/v1/moderations" => {
             json!({"input": ["Text #…"]})
         }
+        "POST /openai/v1/responses" => {
+            json!({"model": "documents", "input": "When is rent # due?"})
+        }
         "POST /openai/v1/rerank" => json!({"query": question, "documents": ["Text #…"]}),
         "POST /openai/v1/chat/completions" => json!({"model": "documents", "messages": messages}),
         "POST /lakera/v2/guard" => json!({"messages": messages}),

@@ -11,17 +11,15 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use web::app::App;
 use web::auth::{Caller, SCAN};
-use web::error::HttpResult;
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::openapi::ProblemResponse;
 use web::replies::IdempotentRequest;
 
-use super::OpenAiUsage;
+use super::{OpenAiUsage, models};
 
-/// Texts of one request. More belong into a job of the type `embed`.
-const TEXTS_MAX: usize = 256;
-/// The name that stands for the encoder of the search.
-const DEFAULT: &str = "default";
+/// Texts of one request, as at `OpenAI`. Frameworks fill their batches up to it.
+const TEXTS_MAX: usize = 2_048;
 
 #[derive(Clone, Copy, Debug)]
 enum Encoding {
@@ -33,7 +31,7 @@ enum Encoding {
 #[derive(Debug)]
 pub(super) struct Embed {
     texts: Vec<String>,
-    model: Option<Name>,
+    model: Option<String>,
     encoding: Encoding,
 }
 
@@ -48,14 +46,14 @@ impl FromShape for Embed {
             input.one_or_list(TEXTS_MAX, |text| text.excess_is_413().text(1..=CHARACTERS_MAX))
         });
         let model = object.optional("model", |name| {
-            name.about("An encoder; `default` is that of the search").parsed(Name::parse)
+            models::any_name(name.about("An encoder; `default` is that of the search"))
         });
         let encodings = [("float", Encoding::Float), ("base64", Encoding::Base64)];
         let encoding = object.optional("encoding_format", |format| format.one_of(&encodings));
         object.unsupported("dimensions", "an encoder has a fixed number of dimensions");
         Some(Self {
             texts: texts?,
-            model: model.filter(|name| name.as_str() != DEFAULT),
+            model: model.filter(|name| name.as_str() != models::DEFAULT),
             encoding: encoding.unwrap_or(Encoding::Float),
         })
     }
@@ -87,9 +85,10 @@ enum OpenAiVector {
 /// The vectors of texts
 #[utoipa::path(post, path = "/openai/v1/embeddings", tag = "openai", operation_id = "openai_embeddings",
     responses((status = 200, description = "A vector per text", body = OpenAiEmbeddings),
-        (status = 409, response = ProblemResponse)))]
+        (status = 404, response = ProblemResponse), (status = 409, response = ProblemResponse)))]
 pub(super) async fn create(app: App, caller: Caller<SCAN>, body: Json<Embed>) -> HttpResult {
     let Embed { texts, model, encoding } = body.value;
+    let model = model.as_deref().map(Name::parse).transpose().map_err(|_| Problem::not_found())?;
     caller.check_size(texts.len(), body.digests.bytes)?;
     let encoder = sent_texts::encoder(&app, &caller, model.as_ref()).await?;
     let write = caller.idempotent_write(body.digests);
