@@ -153,7 +153,9 @@ fn lacks_tools(page: &str) -> bool {
 
 #[tier::faults(default)]
 async fn the_example_of_the_readme_prints_what_it_shows() -> Result<()> {
-    check("README.md").await
+    let directory = tempfile::tempdir()?;
+    let reader = Reader { flags: &["--samples"], ..Reader::new(directory.path())? };
+    reader.follow(&read(&root().join("README.md"))).await
 }
 
 #[tier::api]
@@ -180,6 +182,8 @@ struct Reader {
     http_port: u16,
     /// `SKEP_SET` of `skep dev`.
     settings: &'static str,
+    /// Further flags of `skep dev`.
+    flags: &'static [&'static str],
 }
 
 impl Reader {
@@ -189,7 +193,7 @@ impl Reader {
         fs::create_dir(&bin)?;
         fs::create_dir(&folder)?;
         std::os::unix::fs::symlink(tests::binary()?, bin.join("skep"))?;
-        Ok(Reader { bin, folder, http_port: adjacent_ports()?, settings: "" })
+        Ok(Reader { bin, folder, http_port: adjacent_ports()?, settings: "", flags: &[] })
     }
 
     async fn follow(&self, page: &str) -> Result<()> {
@@ -211,7 +215,7 @@ impl Reader {
         let mut command = self.command(&self.bin.join("skep"));
         command.args(["dev", "--http-port", &self.http_port.to_string()]);
         command.args(["--peer-port", &peer_port.to_string()]);
-        command.env("SKEP_SET", self.settings);
+        command.args(self.flags).env("SKEP_SET", self.settings);
         command.stdout(log.try_clone()?).stderr(log);
         let dev = Dev(command.spawn()?);
         let ready_file = self.folder.join(".skep/dev.json");
