@@ -19,6 +19,7 @@ mod clauses;
 mod commands;
 pub(crate) mod export;
 pub(crate) mod files;
+mod names;
 mod rules;
 
 const MIXED: &str = "\u{FEFF}😀 cafe\u{301}\r\nשלום aaaa end";

@@ -78,10 +78,10 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
         Command::List { verdict } => {
             let all = all_pages(async |cursor| client.analyses(verdict.as_deref(), cursor).await);
-            output.items(&all.await?, single::COLUMNS)?;
+            output.list(&all.await?, single::COLUMNS)?;
         }
         Command::Sources => {
-            output.items(&all_pages(async |cursor| client.sources(cursor).await).await?, SOURCE)?
+            output.list(&all_pages(async |cursor| client.sources(cursor).await).await?, SOURCE)?
         }
         Command::Forget { source } => {
             client.delete_source(&source).await?;

@@ -168,7 +168,7 @@ pub async fn payment(command: PaymentCommand, context: &Context) -> Result<(), F
         PaymentCommand::Get { id } => vec![client.payment(&id).await?.body],
         PaymentCommand::List => all_pages(async |cursor| client.payments(cursor).await).await?,
     };
-    Ok(context.output.items(&payments, PAYMENT)?)
+    Ok(context.output.list(&payments, PAYMENT)?)
 }
 
 pub async fn run(command: BillingCommand, context: &Context) -> Result<(), Failure> {

@@ -138,5 +138,5 @@ fn print(collections: &[impl Serialize], output: Output) -> Result<(), Failure> 
     };
     let rows =
         all.iter().map(|it| Vec::from_iter(FIELDS[..width].iter().map(|field| cell(&it[field]))));
-    Ok(output.table(&HEADINGS[..width], rows.collect())?)
+    Ok(output.list_table(&HEADINGS[..width], rows.collect())?)
 }

@@ -78,5 +78,5 @@ fn print(datasets: Vec<Dataset>, output: Output) -> Result<(), Failure> {
             set.description,
         ]
     });
-    Ok(output.table(&["NAME", "STATUS", "JOBS", "CHANGED", "DESCRIPTION"], rows.collect())?)
+    Ok(output.list_table(&["NAME", "STATUS", "JOBS", "CHANGED", "DESCRIPTION"], rows.collect())?)
 }

@@ -6,6 +6,8 @@ mod diff;
 mod export;
 mod files;
 mod import;
+mod limit;
+mod lookup;
 mod markup;
 mod put;
 mod releases;
@@ -27,13 +29,15 @@ const FIELDS: &[&str] = &["id", "version", "characters", "collection", "title"];
 pub enum Command {
     /// Store files; a file that was imported before gets a new version if it differs
     Import(import::Import),
-    /// All documents
+    /// List the documents
     List {
         #[command(flatten)]
         scope: scope::Scope,
         /// Only documents whose title contains this, in any case
         #[arg(long, env = "SKEP_TITLE", value_name = "TEXT")]
         title: Option<String>,
+        #[command(flatten)]
+        limit: limit::Limit,
     },
     /// The documents that were made from a file, or have its text
     Duplicates {
@@ -42,7 +46,7 @@ pub enum Command {
     },
     /// Print the text of a document exactly; a terminal gets no control characters
     Text {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// An earlier version
         #[arg(value_name = "VERSION")]
@@ -54,17 +58,17 @@ pub enum Command {
     Put(put::Put),
     /// The versions of a document
     Versions {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
     /// The source of a document, and the steps that made its text
     Lineage {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
     /// The changes between two versions [default: the last change]
     Diff {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// The old version
         from: Option<u64>,
@@ -76,7 +80,7 @@ pub enum Command {
     },
     /// Make the text of an earlier version the next version
     Restore {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// The earlier version
         #[arg(value_name = "VERSION")]
@@ -90,11 +94,13 @@ pub enum Command {
         #[arg(long, env = "SKEP_BOOLEAN")]
         boolean: bool,
         #[command(flatten)]
+        limit: limit::Limit,
+        #[command(flatten)]
         scope: scope::Scope,
     },
     /// Move a document into another collection
     Move {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// The collection; '' takes the document out of its own
         collection: String,
@@ -111,7 +117,7 @@ pub enum Command {
     Releases(releases::Command),
     /// Delete a document with all its versions
     Delete {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
 }
@@ -139,26 +145,55 @@ impl From<Remarks> for Remark {
     }
 }
 
-pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+impl Command {
+    /// The argument that names the document.
+    fn document(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Versions { id }
+            | Self::Lineage { id }
+            | Self::Delete { id }
+            | Self::Text { id, .. }
+            | Self::Diff { id, .. }
+            | Self::Restore { id, .. }
+            | Self::Move { id, .. } => Some(id),
+            Self::Replace(replace) => Some(&mut replace.id),
+            Self::Put(put) => Some(&mut put.id),
+            Self::Export(arguments) => Some(&mut arguments.id),
+            Self::Markup(command) => Some(command.document()),
+            Self::Access(command) => Some(command.document()),
+            Self::Files(command) => command.document(),
+            Self::Releases(command) => command.document(),
+            Self::Import(_) | Self::List { .. } | Self::Duplicates { .. } | Self::Search { .. } => {
+                None
+            }
+        }
+    }
+}
+
+pub async fn run(mut command: Command, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     let output = context.output;
+    if let Some(name) = command.document() {
+        *name = lookup::id_of(&client, name, None).await?;
+    }
     match command {
         Command::Import(import) => Box::pin(import::run(import, &client, output)).await?,
-        Command::List { scope, title } => {
-            let scope = scope.into();
-            let all = all_pages(async |cursor| {
-                client.documents_within(&scope, title.as_deref(), cursor).await
-            })
-            .await?;
+        Command::List { scope, title, limit } => {
+            let scope = scope.resolve(&client).await?;
+            let all = limit
+                .read(output, async |cursor| {
+                    client.documents_within(&scope, title.as_deref(), cursor).await
+                })
+                .await?;
             if all.is_empty() {
                 scope::explain_empty(&client, &scope, output).await;
             }
-            output.items(&all, FIELDS)?;
+            limit.print(output, &all, FIELDS)?;
         }
         Command::Duplicates { sha256 } => {
             let all = all_pages(async |cursor| client.documents_with_source(&sha256, cursor).await)
                 .await?;
-            output.items(&all, FIELDS)?;
+            output.list(&all, FIELDS)?;
         }
         Command::Move { id, collection } => {
             let collection = Some(collection.as_str()).filter(|name| !name.is_empty());
@@ -175,7 +210,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Put(put) => Box::pin(put::run(put, &client, output)).await?,
         Command::Versions { id } => {
             let all = all_pages(async |cursor| client.document_versions(&id, cursor).await).await?;
-            output.items(
+            output.list(
                 &all,
                 &[
                     "version",
@@ -200,19 +235,20 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Restore { id, number } => {
             output.items(&[client.restore_document(&id, number).await?.body], FIELDS)?;
         }
-        Command::Search { query, boolean, scope } => {
-            let scope = scope.into();
-            let all = all_pages(async |cursor| {
-                client.find_words_within(&scope, &query, boolean, cursor).await
-            })
-            .await
-            .map_err(|error| {
-                calls::needing(if boolean { "boolean search" } else { "filters" }, error)
-            })?;
+        Command::Search { query, boolean, limit, scope } => {
+            let scope = scope.resolve(&client).await?;
+            let all = limit
+                .read(output, async |cursor| {
+                    client.find_words_within(&scope, &query, boolean, cursor).await
+                })
+                .await
+                .map_err(|error| {
+                    calls::needing(if boolean { "boolean search" } else { "filters" }, error)
+                })?;
             if all.is_empty() {
                 scope::explain_empty(&client, &scope, output).await;
             }
-            output.items(&all, &["document_id", "start", "context"])?;
+            limit.print(output, &all, &["document_id", "start", "context"])?;
         }
         Command::Export(arguments) => export::run(&client, arguments, output).await?,
         Command::Markup(command) => Box::pin(markup::run(command, &client, output)).await?,

@@ -137,5 +137,5 @@ fn print(erasures: Vec<Erasure>, output: Output) -> Result<(), Failure> {
         ]
     });
     let header = ["ERASURE", "STATUS", "DOCUMENTS", "USER", "CREATED", "WAITING FOR"];
-    Ok(output.table(&header, rows.collect())?)
+    Ok(output.list_table(&header, rows.collect())?)
 }

@@ -64,7 +64,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             }
         }
         Command::Consumers => output
-            .items(&all_pages(async |cursor| client.consumers(cursor).await).await?, CONSUMER)?,
+            .list(&all_pages(async |cursor| client.consumers(cursor).await).await?, CONSUMER)?,
         Command::Commit { name, seq } => {
             output.items(&[client.put_consumer(&name, seq).await?.body], CONSUMER)?
         }

@@ -52,5 +52,5 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             return Ok(());
         }
     };
-    Ok(context.output.items(&all, &["answer_id", "rating", "updated_at", "comment"])?)
+    Ok(context.output.list(&all, &["answer_id", "rating", "updated_at", "comment"])?)
 }

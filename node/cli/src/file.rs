@@ -86,5 +86,5 @@ fn print(files: Vec<UploadedFile>, output: Output) -> Result<(), Failure> {
         let size = file.size.map(|size| size.to_string()).unwrap_or_default();
         vec![file.file_id, file.status, size, file.expires_at, file.name.unwrap_or_default()]
     });
-    Ok(output.table(&["FILE", "STATUS", "BYTES", "EXPIRES", "NAME"], rows.collect())?)
+    Ok(output.list_table(&["FILE", "STATUS", "BYTES", "EXPIRES", "NAME"], rows.collect())?)
 }

@@ -68,7 +68,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             )?;
         }
         Command::List => {
-            output.items(&all_pages(async |cursor| client.groups(cursor).await).await?, GROUP)?
+            output.list(&all_pages(async |cursor| client.groups(cursor).await).await?, GROUP)?
         }
         Command::Show { name } => {
             let mut group = json!(client.group(&name).await?.body);

@@ -109,7 +109,7 @@ async fn list(filter: Filter, client: &Client, output: Output) -> Result<(), Fai
         }
     }
     incidents.sort_by(worst_first);
-    output.items(&incidents, COLUMNS)?;
+    output.list(&incidents, COLUMNS)?;
     if filter.status.is_none() && !output.is_json() {
         output.note("--status all adds the closed and the expected incidents");
     }

@@ -133,7 +133,7 @@ fn print(keys: &[WithMaker], output: Output) -> Result<(), Failure> {
                 text(made_by) + if *blocked { " (blocked)" } else { "" },
             ]
         });
-    Ok(output.table(
+    Ok(output.list_table(
         &[
             "KEY",
             "NAME",

@@ -33,5 +33,6 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         let [next, error] = [message.next_attempt_at, message.error].map(Option::unwrap_or_default);
         vec![message.id, message.event, message.url, message.attempts.to_string(), next, error]
     });
-    Ok(output.table(&["MESSAGE", "EVENT", "URL", "ATTEMPTS", "NEXT", "ERROR"], rows.collect())?)
+    Ok(output
+        .list_table(&["MESSAGE", "EVENT", "URL", "ATTEMPTS", "NEXT", "ERROR"], rows.collect())?)
 }

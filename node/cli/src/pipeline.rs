@@ -154,7 +154,7 @@ pub async fn define(command: Command, context: &Context) -> Result<(), Failure> 
             output.items(&[client.put_pipeline(&name, &definition).await?.body], PIPELINE)?;
         }
         Command::List => output
-            .items(&all_pages(async |cursor| client.pipelines(cursor).await).await?, PIPELINE)?,
+            .list(&all_pages(async |cursor| client.pipelines(cursor).await).await?, PIPELINE)?,
         Command::Get { name } => {
             let pipeline = client.pipeline(&name).await?.body;
             match output.is_json() {
@@ -180,7 +180,7 @@ pub async fn run(command: RunCommand, context: &Context) -> Result<(), Failure> 
     match command {
         RunCommand::List { pipeline } => {
             let all = all_pages(async |cursor| client.runs(pipeline.as_deref(), cursor).await);
-            output.items(&all.await?, RUN)?;
+            output.list(&all.await?, RUN)?;
         }
         RunCommand::Get { id, wait } => {
             show(client.run(&id).await?.body, wait, &client, output).await?

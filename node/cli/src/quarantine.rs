@@ -81,5 +81,5 @@ fn print(documents: Vec<QuarantinedDocument>, output: Output) -> Result<(), Fail
             row.note.unwrap_or_default(),
         ]
     });
-    Ok(output.table(&["DOCUMENT", "RISK", "REASONS", "REVIEW", "NOTE"], rows.collect())?)
+    Ok(output.list_table(&["DOCUMENT", "RISK", "REASONS", "REVIEW", "NOTE"], rows.collect())?)
 }

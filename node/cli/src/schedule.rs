@@ -137,11 +137,11 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
         }
         Command::Update(args) => update(args, context).await?,
         Command::List => output
-            .items(&all_pages(async |cursor| client.schedules(cursor).await).await?, SCHEDULE)?,
+            .list(&all_pages(async |cursor| client.schedules(cursor).await).await?, SCHEDULE)?,
         Command::Get { id } => output.items(&[client.schedule(&id).await?.body], SCHEDULE)?,
         Command::Runs { id } => {
             let all = all_pages(async |cursor| client.schedule_runs(&id, cursor).await);
-            output.items(&all.await?, RUN)?;
+            output.list(&all.await?, RUN)?;
         }
         Command::Pause { id } => {
             output.items(&[client.pause_schedule(&id).await?.body], SCHEDULE)?

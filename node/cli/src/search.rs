@@ -51,7 +51,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let printed = match command {
         Command::Search(arguments) => return passages::run(arguments, &client, output).await,
         Command::Ask { question, conversation: conversation_id, scope } => {
-            let DocumentScope { collection, filter, document_ids } = scope.into();
+            let DocumentScope { collection, filter, document_ids } = scope.resolve(&client).await?;
             let question = Question { question, collection, filter, conversation_id, k: None };
             let answer = client.ask_about(&question, document_ids.as_deref()).await?.body;
             if output.is_json() {

@@ -66,7 +66,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             let all = client::all_pages(async |cursor| client.sessions(user, cursor).await).await?;
             let fields =
                 ["id", "user", "method", "current", "address", "updated_at", "user_display_name"];
-            Ok(context.output.items(&all, &fields)?)
+            Ok(context.output.list(&all, &fields)?)
         }
         Command::Refresh { file } => {
             let old: SessionTokens = serde_json::from_str(&password::read(&file, context)?)

@@ -293,7 +293,7 @@ fn print_listed(
         let figures = figures.clone().map(|(.., read)| shown(*read));
         row(&listed.tenant).into_iter().chain(figures).collect()
     });
-    Ok(output.table(&header, rows.collect())?)
+    Ok(output.list_table(&header, rows.collect())?)
 }
 
 fn row(tenant: &Tenant) -> Vec<String> {
@@ -331,7 +331,7 @@ fn print(tenants: &[Tenant], output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(tenants.iter().try_for_each(|tenant| output.json(tenant))?);
     }
-    Ok(output.table(&HEADER, tenants.iter().map(row).collect())?)
+    Ok(output.list_table(&HEADER, tenants.iter().map(row).collect())?)
 }
 
 #[cfg(test)]

@@ -261,7 +261,7 @@ pub(crate) fn print(users: Vec<User>, output: Output) -> Result<(), Failure> {
             state.join(","),
         ]
     });
-    Ok(output.table(
+    Ok(output.list_table(
         &["USER", "ROLE", "CREATED", "EMAIL", "SIGN-IN", "NAME", "GROUPS", "STATE"],
         rows.collect(),
     )?)

@@ -63,12 +63,12 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             output.items(&[client.create_watch(&new).await?.body], &["id", "callback_secret"])?;
         }
         Command::List => {
-            output.items(&all_pages(async |cursor| client.watches(cursor).await).await?, WATCH)?
+            output.list(&all_pages(async |cursor| client.watches(cursor).await).await?, WATCH)?
         }
         Command::Get { id } => output.items(&[client.watch(&id).await?.body], WATCH)?,
         Command::Events { id } => {
             let all = all_pages(async |cursor| client.watch_events(&id, cursor).await);
-            output.items(&all.await?, EVENT)?;
+            output.list(&all.await?, EVENT)?;
         }
         Command::Pause { id } => output.items(&[client.pause_watch(&id).await?.body], WATCH)?,
         Command::Resume { id } => output.items(&[client.resume_watch(&id).await?.body], WATCH)?,

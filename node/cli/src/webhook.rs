@@ -85,12 +85,13 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             let created = client.create_webhook(&NewWebhook { url, events, secret: None }).await?;
             output.items(&[created.body], &["id", "events", "secret"])?;
         }
-        Command::List => output
-            .items(&all_pages(async |cursor| client.webhooks(cursor).await).await?, WEBHOOK)?,
+        Command::List => {
+            output.list(&all_pages(async |cursor| client.webhooks(cursor).await).await?, WEBHOOK)?
+        }
         Command::Get { id } => output.items(&[client.webhook(id).await?.body], WEBHOOK)?,
         Command::Deliveries { id } => {
             let all = all_pages(async |cursor| client.webhook_deliveries(id, cursor).await);
-            output.items(&all.await?, DELIVERY)?;
+            output.list(&all.await?, DELIVERY)?;
         }
         Command::Pause { id } => output.items(&[client.pause_webhook(id).await?.body], WEBHOOK)?,
         Command::Resume { id } => {

@@ -1,6 +1,8 @@
-//! The list of commands in `skep --help`, by topic. clap itself knows only one list.
+//! Help beyond that of clap: commands by topic, lines that fit the terminal, and a tip for a misplaced command.
 
 use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use cli::output::help;
 
 /// Every command that the help shows, under its heading.
 const GROUPS: [(&str, &[&str]); 11] = [
@@ -44,6 +46,28 @@ pub(super) fn grouped(command: Command) -> Command {
     template += &format!("\n{header}Options:{header:#}\n{{options}}\n\n");
     template += "Run `skep help COMMAND` for the flags of a command.";
     command.help_template(template)
+}
+
+/// Ends the process with the help that was asked for, or with the error in the command line.
+pub(super) fn exit(mut error: clap::Error, command: &Command) -> ! {
+    if error.kind() == ErrorKind::DisplayHelp
+        && let Some(width) = help::width()
+        && help::print(&error.render(), width).is_ok()
+    {
+        std::process::exit(error.exit_code());
+    }
+    if let Some(meant) = meant_for_documents(&error, command) {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(vec![meant]));
+    }
+    error.exit()
+}
+
+/// `documents import` for `skep import`, where clap would suggest `export`.
+fn meant_for_documents(error: &clap::Error, command: &Command) -> Option<String> {
+    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let meant = command.find_subcommand("documents")?.find_subcommand(&typed)?;
+    let is_first = std::env::args_os().nth(1)? == typed.as_str();
+    is_first.then(|| format!("documents {}", meant.get_name()))
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ impl Cli {
     #[must_use]
     pub fn read() -> Self {
         let mut command = super::help::grouped(prepared(Self::command()));
-        let matches = command.get_matches_mut();
+        let parsed = command.try_get_matches_from_mut(std::env::args_os());
+        let matches = parsed.unwrap_or_else(|error| super::help::exit(error, &command));
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
     }
 }

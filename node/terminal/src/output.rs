@@ -13,6 +13,10 @@ use unicode_width::UnicodeWidthStr as _;
 use crate::plain::plain;
 
 mod fit;
+pub mod help;
+
+/// Most rows of a list in a table on a terminal.
+const LIST_ROWS_MAX: usize = 50;
 
 /// All progress bars and spinners, so that two of them do not overwrite each other.
 static PROGRESS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
@@ -73,8 +77,7 @@ impl Output {
         rows.iter_mut().flatten().for_each(|cell| *cell = printable(cell));
         let whole = unwrapped(header, &rows, presets::UTF8_BORDERS_ONLY);
         // A terminal that does not know its size has no limit.
-        let size = console::Term::stdout().size_checked();
-        let width = size.map_or(usize::MAX, |(_, columns)| usize::from(columns));
+        let width = help::width().unwrap_or(usize::MAX);
         if whole.lines().all(|line| line.width() <= width) {
             return self.line(&whole);
         }
@@ -93,6 +96,49 @@ impl Output {
         }
         let header: Vec<_> = fields.iter().map(|field| field.to_uppercase()).collect();
         self.table(&header.iter().map(String::as_str).collect::<Vec<_>>(), rows)
+    }
+
+    /// Like [`Self::items`], for a list that grows with use: a table on a terminal has only its first rows.
+    pub fn list(&self, items: &[impl Serialize], fields: &[&str]) -> io::Result<()> {
+        self.items(&items[..items.len().min(self.rows_max())], fields)?;
+        self.end_list(items.len())
+    }
+
+    /// Like [`Self::table`], with the limit of [`Self::list`].
+    pub fn list_table(&self, header: &[&str], mut rows: Vec<Vec<String>>) -> io::Result<()> {
+        let all = rows.len();
+        rows.truncate(self.rows_max());
+        self.table(header, rows)?;
+        self.end_list(all)
+    }
+
+    fn end_list(&self, all: usize) -> io::Result<()> {
+        let shown = self.rows_max();
+        if shown < all {
+            self.omitted(&format!(
+                "these are the first {shown} of {all}; `-o table | less` shows all"
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Whether the output is a table on a terminal. Only that may be shortened unasked.
+    pub fn is_for_person(&self) -> bool {
+        self.terminal && !self.is_json()
+    }
+
+    /// Most rows of a list for which the caller has set no limit.
+    pub fn rows_max(&self) -> usize {
+        if self.is_for_person() { LIST_ROWS_MAX } else { usize::MAX }
+    }
+
+    /// Says that a list goes on. A person reads that even with `-q`, or the list would seem whole.
+    pub fn omitted(&self, text: &str) -> io::Result<()> {
+        if self.is_for_person() {
+            return self.line(text);
+        }
+        self.note(text);
+        Ok(())
     }
 
     /// Whether remarks are left out.
@@ -164,5 +210,19 @@ fn cell(value: &Value) -> String {
         Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
         Value::Object(_) => cell(&value["name"]),
         Value::Bool(_) | Value::Number(_) => value.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_table_on_a_terminal_is_shortened() {
+        let rows_max =
+            |format, terminal| Output { format, quiet: false, verbose: false, terminal }.rows_max();
+        assert_eq!(rows_max(Format::Table, true), LIST_ROWS_MAX);
+        assert_eq!(rows_max(Format::Table, false), usize::MAX);
+        assert_eq!(rows_max(Format::Json, true), usize::MAX);
     }
 }

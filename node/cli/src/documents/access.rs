@@ -11,12 +11,12 @@ use crate::output::Output;
 pub enum Command {
     /// Whether a document is restricted, and the roles of users on it
     Access {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
     /// Give a user or a group a role on a document, or change the role
     Share {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         #[command(flatten)]
         grantee: Grantee,
@@ -28,29 +28,43 @@ pub enum Command {
     },
     /// Find users and groups to share a document with
     People {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// Part of a name or a mail address
         text: String,
     },
     /// Take the role of a user or a group on a document away
     Unshare {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         #[command(flatten)]
         grantee: Grantee,
     },
     /// Hide a document from all users who have no role on it and are no admins
     Restrict {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
     /// Show a document to all users again
     #[command(alias = "open")]
     Unrestrict {
-        /// The document
+        /// The document: its id, title or path
         id: String,
     },
+}
+
+impl Command {
+    /// The argument that names the document.
+    pub(super) fn document(&mut self) -> &mut String {
+        match self {
+            Self::Access { id }
+            | Self::Restrict { id }
+            | Self::Unrestrict { id }
+            | Self::Share { id, .. }
+            | Self::People { id, .. }
+            | Self::Unshare { id, .. } => id,
+        }
+    }
 }
 
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {

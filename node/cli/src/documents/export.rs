@@ -14,8 +14,8 @@ use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// The file to write; - for standard output
     #[arg(long, env = "SKEP_OUT", value_name = "FILE")]
     out: PathBuf,

@@ -16,7 +16,7 @@ use crate::output::Output;
 pub enum Command {
     /// The headings, paragraphs and rows of a document, with their pages
     Blocks {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// An earlier version
         #[arg(value_name = "VERSION")]
@@ -24,7 +24,7 @@ pub enum Command {
     },
     /// Save a page of the PDF or the picture that a document comes from, as a PNG
     Page {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// Counts from 1
         page: u32,
@@ -52,6 +52,16 @@ struct Lack {
     /// Its external id, or else its title.
     file: Option<String>,
     reason: String,
+}
+
+impl Command {
+    /// The argument that names the document.
+    pub(super) fn document(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Blocks { id, .. } | Self::Page { id, .. } => Some(id),
+            Self::Unread { .. } => None,
+        }
+    }
 }
 
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {
@@ -130,5 +140,5 @@ async fn unread(client: &Client, collection: Option<&str>, output: Output) -> Re
     });
     let mut all: Vec<Lack> = refused.chain(documents.into_iter().map(of_document)).collect();
     all.sort_by(|one, other| (&one.collection, &one.file).cmp(&(&other.collection, &other.file)));
-    Ok(output.items(&all, &["status", "file", "reason"])?)
+    Ok(output.list(&all, &["status", "file", "reason"])?)
 }

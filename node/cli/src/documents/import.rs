@@ -4,7 +4,7 @@
 mod groups;
 mod known;
 mod listed;
-mod names;
+pub(super) mod names;
 mod original;
 mod plan;
 mod prune;

@@ -37,6 +37,22 @@ pub enum Command {
     Receive(receive::Arguments),
 }
 
+impl Command {
+    /// The argument that names the document.
+    pub(super) fn document(&mut self) -> &mut String {
+        match self {
+            Self::Markup(arguments) => &mut arguments.id,
+            Self::Receive(arguments) => &mut arguments.id,
+            Self::Suggest(suggest) => &mut suggest.id,
+            Self::Comment(comment) => &mut comment.id,
+            Self::Reply(reply) => &mut reply.id,
+            Self::Accept(accept) => &mut accept.selection.id,
+            Self::Reject(selection) | Self::Resolve(selection) => &mut selection.id,
+            Self::Reopen(named) | Self::DeleteComment(named) => &mut named.id,
+        }
+    }
+}
+
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {
     let result = match command {
         Command::Markup(arguments) => return list::run(arguments, client, output).await,

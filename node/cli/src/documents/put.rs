@@ -22,8 +22,8 @@ const ONLY_TEXT: &str = "only its text is stored, because an upload needs the sc
 
 #[derive(Debug, clap::Args)]
 pub struct Put {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// A file of any format, `-` for stdin; it is kept with the document
     file: PathBuf,
     #[command(flatten)]

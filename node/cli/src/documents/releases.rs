@@ -13,7 +13,7 @@ pub enum Command {
     Quarantine(Within),
     /// Release a marked passage as harmless, so that answers quote it
     Release {
-        /// The document
+        /// The document: its id, title or path
         id: String,
         /// The version that you have read
         #[arg(value_name = "VERSION")]
@@ -28,6 +28,16 @@ pub enum Command {
     },
 }
 
+impl Command {
+    /// The argument that names the document.
+    pub(super) fn document(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Release { id, .. } => Some(id),
+            Self::Quarantine(_) => None,
+        }
+    }
+}
+
 pub(super) async fn run(command: Command, client: &Client, output: Output) -> Result<(), Failure> {
     match command {
         Command::Quarantine(Within { collection }) => {
@@ -40,7 +50,7 @@ pub(super) async fn run(command: Command, client: &Client, output: Output) -> Re
                 page = client.marked_passages(collection.as_deref(), Some(&cursor)).await?.body;
                 all.append(&mut page.data);
             }
-            output.items(
+            output.list(
                 &all,
                 &[
                     "document_id",

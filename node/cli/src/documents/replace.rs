@@ -15,8 +15,8 @@ const QUOTED_CHARS: usize = 60;
 
 #[derive(Debug, clap::Args)]
 pub struct Replace {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// The text to replace
     target: String,
     /// The new text

@@ -4,7 +4,8 @@ use client::Client;
 use client::search::DocumentScope;
 use serde_json::Value;
 
-use super::Within;
+use super::{Within, lookup};
+use crate::failure::Failure;
 use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
@@ -14,14 +15,19 @@ pub struct Scope {
     /// Conditions on the metadata, such as '{"year": {"$gte": 2025}}'
     #[arg(long, env = "SKEP_FILTER", value_name = "JSON", value_parser = str::parse::<Value>)]
     filter: Option<Value>,
-    /// Only this document; may be repeated
+    /// Only the document with this id, title or path; may be repeated
     #[arg(long = "document", env = "SKEP_DOCUMENT_IDS", value_name = "ID", value_delimiter = ',')]
     document_ids: Option<Vec<String>>,
 }
 
-impl From<Scope> for DocumentScope {
-    fn from(Scope { within: Within { collection }, filter, document_ids }: Scope) -> Self {
-        Self { collection, filter, document_ids }
+impl Scope {
+    /// The scope for a request, with ids in place of titles and paths.
+    pub(crate) async fn resolve(self, client: &Client) -> Result<DocumentScope, Failure> {
+        let Self { within: Within { collection }, filter, mut document_ids } = self;
+        for name in document_ids.iter_mut().flatten() {
+            *name = lookup::id_of(client, name, collection.as_deref()).await?;
+        }
+        Ok(DocumentScope { collection, filter, document_ids })
     }
 }
 

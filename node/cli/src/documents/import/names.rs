@@ -18,7 +18,7 @@ const CUT: &str = "\\~";
 
 /// Turns paths into external ids, and back.
 #[derive(Debug)]
-pub(super) struct Names {
+pub(crate) struct Names {
     working: PathBuf,
     /// Ids of files below it are relative to it, and all others are absolute.
     base: PathBuf,
@@ -28,7 +28,7 @@ pub(super) struct Names {
 
 impl Names {
     /// `working` is absolute and has no links, as the kernel reports it.
-    pub(super) fn new(working: PathBuf, base: Option<&Path>) -> io::Result<Self> {
+    pub(crate) fn new(working: PathBuf, base: Option<&Path>) -> io::Result<Self> {
         let base = working.join(base.unwrap_or_else(|| Path::new("."))).canonicalize()?;
         if !base.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
@@ -37,7 +37,7 @@ impl Names {
     }
 
     /// The id of a file. `None` for stdin and pipes, whose names say nothing about their content.
-    pub(super) fn of_file(&mut self, path: &Path) -> Option<String> {
+    pub(crate) fn of_file(&mut self, path: &Path) -> Option<String> {
         let place = self.file(path)?;
         let is_stream = path == Path::new("-")
             || place == Path::new("/dev/stdin")

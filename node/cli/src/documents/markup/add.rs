@@ -9,8 +9,8 @@ use crate::failure::Failure;
 
 #[derive(Debug, clap::Args)]
 pub struct Suggest {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     #[command(flatten)]
     words: Words,
     /// The new text
@@ -24,8 +24,8 @@ pub struct Suggest {
 
 #[derive(Debug, clap::Args)]
 pub struct Comment {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     #[command(flatten)]
     words: Words,
     /// The comment
@@ -36,8 +36,8 @@ pub struct Comment {
 
 #[derive(Debug, clap::Args)]
 pub struct Reply {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// The id of the comment or the suggestion
     number: u32,
     /// The reply

@@ -9,7 +9,7 @@ use crate::failure::{Exit, Failure};
 #[derive(Debug, clap::Args)]
 pub struct Accept {
     #[command(flatten)]
-    selection: Selection,
+    pub(super) selection: Selection,
     /// Let --all also accept changes that the other side did not track
     #[arg(long, env = "SKEP_UNTRACKED")]
     untracked: bool,
@@ -17,8 +17,8 @@ pub struct Accept {
 
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// Ids from `skep documents markup`
     #[arg(value_name = "NUMBER", required_unless_present = "all")]
     numbers: Vec<u32>,
@@ -32,8 +32,8 @@ pub struct Selection {
 
 #[derive(Debug, clap::Args)]
 pub struct Named {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// Ids from `skep documents markup --all`
     #[arg(value_name = "NUMBER", required = true)]
     numbers: Vec<u32>,

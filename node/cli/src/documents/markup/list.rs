@@ -11,8 +11,8 @@ use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// Also the decided suggestions, the resolved comments and the notes of earlier rounds
     #[arg(long, env = "SKEP_ALL")]
     all: bool,

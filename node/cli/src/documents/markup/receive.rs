@@ -15,8 +15,8 @@ use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The document
-    id: String,
+    /// The document: its id, title or path
+    pub(super) id: String,
     /// Their DOCX, `-` for stdin; it is kept with the document
     file: PathBuf,
     /// The name for changes that they did not track [default: The other side]
