@@ -241,9 +241,11 @@ export function signOut(why = '') {
   history.value = null;
 }
 
+export const prefer = (id) => stored(() => sessionStorage.setItem(TENANT, id));
+
 /** The tenant that an operator looks at. */
 export function choose(tenant) {
-  stored(() => sessionStorage.setItem(TENANT, tenant.id));
+  prefer(tenant.id);
   session.value = { ...session.value, tenant };
 }
 
@@ -349,7 +351,7 @@ function pictureOf({ nodes, shards }) {
 }
 
 /** Takes a new look at the cluster into the history. During the sign-in there is no session yet, only `key`. */
-export function learn(view, key) {
+function learn(view, key) {
   const now = Date.now();
   const next = pictureOf(view);
   const past = history.value ?? stored(() => JSON.parse(sessionStorage.getItem(HISTORY)));

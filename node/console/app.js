@@ -1,25 +1,7 @@
 // The frame of the console: the rail, the router, the session, the log of calls, the palette and the theme.
 import {
-  NOT_VALID,
-  ROOT,
-  addressOf,
-  arrival,
-  calls,
-  curl,
-  isDown,
-  isPlain,
-  lastCall,
-  leave,
-  lost,
-  map,
-  may,
-  request,
-  session,
-  signIn,
-  signOut,
-  storedKey,
-  waiting,
-  watchCluster,
+  NOT_VALID, ROOT, addressOf, arrival, calls, curl, isDown, isPlain, lastCall, leave, lost, map, may, prefer, request,
+  session, signIn, signOut, storedKey, waiting, watchCluster,
 } from './api.js';
 import { Palette, entryFor } from './palette.js';
 import { Copy, Pending, Wrong, ask, html, loadCurrency, notice, open, some, tell, useData } from './parts.js';
@@ -42,7 +24,7 @@ const PAGES = {
   backups: { title: 'Backups', group: 'operator' },
   encryption: { title: 'Encryption', group: 'operator' },
   operators: { title: 'Operator keys', group: 'operator' },
-  quickstart: { title: 'Quick start', group: 'tenant', scope: 'scan', credential: 'key' },
+  quickstart: { title: 'Quick start', group: 'tenant', scope: 'documents:write', credential: 'key' },
   playground: { title: 'Playground', group: 'tenant', scope: 'scan' },
   jobs: { title: 'Jobs', group: 'tenant', scope: 'jobs:read' },
   quarantine: { title: 'Quarantine', group: 'tenant', scope: 'jobs:read' },
@@ -153,6 +135,7 @@ function signInByLink() {
   if (!key) return false;
   history.replaceState(null, '', `#/${link.get('go') ?? ''}`);
   const own = storedKey();
+  if (link.has('tenant') && (own ?? key) === key) prefer(link.get('tenant'));
   begin(own ?? key);
   // A link of somebody else must not lead a user into another tenant unnoticed.
   if (own && own !== key)

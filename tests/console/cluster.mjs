@@ -107,7 +107,7 @@ export async function start(settings = {}, count = NODES) {
         ),
       );
     };
-    return { link, key, tenant, nodes, call, kill, revive, stop };
+    return { link, printed: () => said, key, tenant, nodes, call, kill, revive, stop };
   } catch (error) {
     await stop();
     throw error;

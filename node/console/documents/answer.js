@@ -1,8 +1,10 @@
 // The answer to a question: its text while it arrives, then the checked text with numbered citations, and its rating.
 import { call, follow, isPlain, may } from '../api.js';
-import { Bar, Choice, Pending, Wrong, attempt, html, tell } from '../parts.js';
+import { Bar, Choice, Pending, Wrong, attempt, html, tell, useData } from '../parts.js';
 import { useEffect, useState } from '../vendor.js';
+import { contentAt } from './content.js';
 import { Corrections, detailsOf, linkTo, placeOf } from './hits.js';
+import { formatted } from './text.js';
 
 /** @import { Correction, Place } from './hits.js' */
 /** @typedef {Place & { title: string | null, text: string, source: number, page?: number, date?: string }} Citation */
@@ -14,6 +16,7 @@ import { Corrections, detailsOf, linkTo, placeOf } from './hits.js';
 
 /** A fenced block of Markdown. The group is its code. */
 const CODE = /\n*^```[^`\n]*\n([^]*?)\n```$\n*/mu;
+const CONTEXT_UNITS = 500;
 
 /** @param {{ query: string, scope: object, hasHits?: boolean }} props `hasHits` says that the passages of a search follow. */
 export function Answer({ query, scope, hasHits }) {
@@ -31,9 +34,21 @@ export function Answer({ query, scope, hasHits }) {
     return () => stop.abort();
   }, []);
   if (problem) return html`<${Wrong} problem=${problem} />`;
-  if (checked) return html`<${Cited} ...${checked} ...${hasHits && { closest: [], corrections: [] }} />`;
+  if (checked && hasHits) return html`<${Cited} ...${checked} closest=${[]} corrections=${[]} />`;
+  // An excerpt could show withheld text.
+  const place = !checked?.withheld && checked?.citations[0];
+  if (checked) return html`<div class="beside"><div class="found whole"><${Cited} ...${checked} /></div>${place && html`<${Excerpt} place=${place} />`}</div>`;
   if (!draft) return html`<${Pending} />`;
   return html`<p class="reply quiet" dir="auto" aria-busy="true">${draft}</p><p class="small quiet">This text is not checked yet.</p>`;
+}
+
+/** The text around a citation. @param {{ place: Place }} props */
+function Excerpt({ place }) {
+  const content = useData((/** @type {AbortSignal} */ abort) => contentAt(place, abort)).value;
+  if (!content) return null;
+  const { text, marks: [{ start, end }] } = content;
+  const span = { start: Math.max(0, start - CONTEXT_UNITS), end: Math.min(text.length, end + CONTEXT_UNITS) };
+  return html`<div class="reader formatted">${span.start > 0 && '…'}${formatted(content, span)}${span.end < text.length && '…'}</div>`;
 }
 
 /** @type {(text: string, prose?: (text: string) => unknown) => unknown[]} */

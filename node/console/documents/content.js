@@ -28,6 +28,10 @@ export function useContent({ review: { stored, threads, active }, view, isReview
   return { ...data, value: data.problem ? undefined : last.current };
 }
 
+/** @param {import('./hits.js').Place} place @param {AbortSignal} abort */
+export const contentAt = async (place, abort) =>
+  contentOf(await load(place.document_id, { from: place.version, to: place.version, place }, abort), placesOf([]));
+
 /** @param {string} id @param {View} view @param {AbortSignal} abort */
 async function load(id, view, abort) {
   const { from, to } = view;

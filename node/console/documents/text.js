@@ -106,7 +106,7 @@ function tableOf(content, rows) {
 }
 
 /** @param {Content} content @param {Span} part */
-function formatted(content, part) {
+export function formatted(content, part) {
   const blocks = blocksOf(content, part);
   const firstHeading = blocks.find(({ kind }) => kind === 'heading');
   /** Neighbouring rows are one table, and neighbouring items one list. @type {Block[][]} */

@@ -1,21 +1,6 @@
 // The audit: what was asked and answered, newest first, and its hash chain, checked in the browser.
 import { call, request, session } from '../api.js';
-import {
-  Choice,
-  Command,
-  Copy,
-  Facts,
-  Head,
-  Loaded,
-  ask,
-  attempt,
-  download,
-  html,
-  n,
-  useData,
-  useSettled,
-  when,
-} from '../parts.js';
+import { Choice, Command, Copy, Facts, Head, Loaded, ask, attempt, download, html, n, useData, useSettled, when } from '../parts.js';
 import { Sha256 } from '../hash.js';
 import { program } from '../people/agents.js';
 import { useActorNames } from '../people/names.js';

@@ -1,25 +1,6 @@
 // The cluster: nodes, shards and their leaders, now and at every moment that the console saw.
 import { addressOf, backups, call, can, failovers, history, isDown, map, pictureAt, request } from '../api.js';
-import {
-  Choice,
-  Command,
-  Facts,
-  Head,
-  Pending,
-  Select,
-  State,
-  ask,
-  attempt,
-  clock,
-  day,
-  html,
-  n,
-  secret,
-  some,
-  span,
-  tell,
-  useData,
-} from '../parts.js';
+import { Choice, Command, Facts, Head, Pending, Select, State, ask, attempt, clock, day, html, n, secret, some, span, tell, useData } from '../parts.js';
 import { useEffect, useLayoutEffect, useRef, useState } from '../vendor.js';
 import { problemsOf } from '../problems.js';
 

@@ -2,29 +2,8 @@
 import { call, failovers, follow, history, isDown, map, may, request } from '../api.js';
 import { useFileNames } from '../lists.js';
 import {
-  Choice,
-  Copy,
-  Dome,
-  Facts,
-  Head,
-  Loaded,
-  Pending,
-  State,
-  Wrong,
-  ask,
-  attempt,
-  clock,
-  csv,
-  download,
-  html,
-  means,
-  n,
-  soft,
-  some,
-  span,
-  tell,
-  useData,
-  when,
+  Choice, Copy, Dome, Facts, Head, Loaded, Pending, State, Wrong, ask, attempt, clock, csv, download, html, means, n,
+  soft, some, span, tell, useData, when,
 } from '../parts.js';
 import { useEffect, useMemo, useRef, useState } from '../vendor.js';
 

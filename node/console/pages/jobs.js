@@ -1,24 +1,6 @@
 // Jobs: the backlog, the list, and the way to submit documents. `#/jobs/ID` is one job.
 import { call, may } from '../api.js';
-import {
-  Blank,
-  Choice,
-  Command,
-  Field,
-  Head,
-  Loaded,
-  Select,
-  State,
-  ask,
-  attempt,
-  html,
-  n,
-  some,
-  span,
-  tell,
-  useData,
-  when,
-} from '../parts.js';
+import { Blank, Choice, Command, Field, Head, Loaded, Select, State, ask, attempt, html, n, some, span, tell, useData, when } from '../parts.js';
 import { send } from '../upload.js';
 import { useState } from '../vendor.js';
 import Job from './job.js';

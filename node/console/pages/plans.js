@@ -31,7 +31,7 @@ export const LIMITS = {
 };
 /** Limits that have a value even if none is set. */
 export const DEFAULTS = { events_retention_days: 7, questions_retention_days: 30 };
-export const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget', 'user_rate'];
+const POLICIES = ['rate', 'key_rate', 'per_minute', 'per_day', 'per_month', 'concurrency', 'budget', 'user_rate'];
 /** Parts of the API that a plan can close. */
 export const FEATURES = ['jobs', 'documents', 'answers', 'extract', 'analyses', 'webhooks', 'pipelines'];
 const OTHERS = {

@@ -1,33 +1,8 @@
 // Tenants: what each uses, and what an operator can do with them. `#/tenants/ID` is one tenant.
 import { call, choose, session } from '../api.js';
 import {
-  Bar,
-  Blank,
-  Choice,
-  Command,
-  Copy,
-  Facts,
-  Field,
-  Head,
-  Loaded,
-  Select,
-  State,
-  ask,
-  attempt,
-  csv,
-  day,
-  download,
-  html,
-  listOf,
-  minorUnits,
-  money,
-  n,
-  secret,
-  some,
-  tell,
-  useData,
-  useSettled,
-  when,
+  Bar, Blank, Choice, Command, Copy, Facts, Field, Head, Loaded, Select, State, ask, attempt, csv, day, download, html,
+  listOf, minorUnits, money, n, secret, some, tell, useData, useSettled, when,
 } from '../parts.js';
 import { Costs, Unsettled } from '../tenants/costs.js';
 import { Config, Flags } from '../tenants/settings.js';
