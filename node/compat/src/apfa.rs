@@ -9,7 +9,7 @@ use api::search::{Citation, CitedAnswer};
 use axum::http::StatusCode;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
-use documents::{Granted, Named, stored_document};
+use documents::{Granted, old_ids, stored_document};
 use protocol::TenantId;
 use protocol::documents::Document;
 use protocol::documents::search::{Mode, Scope};
@@ -22,7 +22,7 @@ use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::{HttpResult, Problem, internal};
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
-use web::query::{Consistency, FromQuery, Parameters, Query, time};
+use web::query::{Consistency, FromQuery, Keyed, Parameters, Query, key, time};
 use web::replies::IdempotentRequest;
 
 use self::listing::shown;
@@ -124,13 +124,17 @@ fn advice_of(answer: CitedAnswer) -> Value {
 async fn get(
     app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<String>,
 ) -> Result<axum::Json<Value>, Problem> {
     let viewpoint = caller.viewpoint(&app).await?;
-    let (document, _) =
-        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+    let name = key(path)?;
+    let id = old_ids::resolve(&app, &caller, &name).await?;
+    let (document, _) = stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     viewpoint.record_read(&app, &document, Consistency::Linearizable).await?;
-    Ok(axum::Json(shown(&document)))
+    let mut body = shown(&document);
+    body["id"] = json!(name);
+    body["document_id"] = json!(name);
+    Ok(axum::Json(body))
 }
 
 /// APFA: the processing of a document
@@ -140,7 +144,7 @@ async fn get(
 async fn status(
     app: App,
     caller: Granted<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<String>,
 ) -> Result<axum::Json<Value>, Problem> {
     get(app, caller, path).await
 }
@@ -289,12 +293,13 @@ impl FromQuery for Similar {
 async fn similar(
     app: App,
     caller: Caller<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<String>,
     Query(Similar { limit, least }): Query<Similar>,
 ) -> HttpResult {
     let viewpoint = caller.viewpoint(&app).await?;
-    let (document, _) =
-        stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
+    let name = key(path)?;
+    let id = old_ids::resolve(&app, &caller, &name).await?;
+    let (document, _) = stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let admitted = metering::Admitted::of_get(&app, &caller).await?;
     let read =
         documents::history::text_at(&app, caller.tenant, &document, document.version).await?;
@@ -308,7 +313,7 @@ async fn similar(
     hits.retain(|hit| hit.document_id != id);
     let mut found = results(&hits, least);
     found.truncate(limit);
-    let fields = json!({"document_id": id, "total_results": found.len(),
+    let fields = json!({"document_id": name, "total_results": found.len(),
         "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
     Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "similar_documents", found)))
 }

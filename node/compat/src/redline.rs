@@ -1,6 +1,8 @@
 //! The facade `/redline` for clients of the Document Redlining API. As there, each change of a document refers to the
 //! result of the one before. Unlike there, a missing target or a bad range is no success and makes no version.
 
+use std::collections::BTreeMap;
+
 use api::List;
 use api::documents::{DocumentVersion, RedlineResult, StoredDocument};
 use axum::http::{HeaderMap, StatusCode};
@@ -9,21 +11,22 @@ use documents::redline::{self as native, Asked, DOCUMENTS_MAX};
 use documents::search::metering;
 use documents::search::occurrences::Find;
 use documents::{
-    Create, Granted, NUMBER_MAX, Named, NewText, Parts, Redliner, change_documents,
+    Create, Granted, NUMBER_MAX, NewText, Parts, Redliner, change_documents, old_ids,
     required_version,
 };
-use protocol::documents::{Base, Change, OnRefusal, Place, Redline, Remark, Unit};
+use protocol::documents::{Base, Change, Document, OnRefusal, Place, Redline, Remark, Unit};
 use protocol::features::Feature;
 use protocol::id::DocumentId;
 use serde_json::{Value, json};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
 use web::conditions::{Conditions, differs, tagged};
-use web::error::{Code, HttpResult, Problem};
+use web::error::{Code, HttpResult, Problem, internal};
 use web::json::{BodyDigests, FromShape, Item, Json, Object, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::{
-    Consistency, FromQuery, NoQuery, PAGE_LIMIT_MAX, Page, Parameters, Query, Read, key,
+    Consistency, FromQuery, Keyed, NoQuery, PAGE_LIMIT_MAX, Page, Parameters, Query, Read,
+    Segments, key,
 };
 
 const ALL: &str = "/redline/documents";
@@ -126,12 +129,16 @@ fn batch(
     for (id, change) in
         object.required("documents", |all| all.list(0..=DOCUMENTS_MAX, |one| one.object(item)))?
     {
-        match all.iter_mut().find(|known| known.id == id) {
-            Some(known) => known.changes.push(change),
-            None => all.push(Redline { id, if_version: None, changes: vec![change] }),
-        }
+        join(&mut all, id, vec![change]);
     }
     Some(all)
+}
+
+fn join(all: &mut Vec<Redline>, id: String, changes: Vec<(Place, String)>) {
+    match all.iter_mut().find(|known| known.id == id) {
+        Some(known) => known.changes.extend(changes),
+        None => all.push(Redline { id, if_version: None, changes }),
+    }
 }
 
 /// Redlining: the name of the service
@@ -159,18 +166,24 @@ async fn create(
     responses((status = 200, description = "At most 10,000 ids", body = Vec<String>)))]
 async fn list(app: App, caller: Caller<DOCUMENTS_READ>) -> Result<axum::Json<Value>, Problem> {
     let all = documents::all(&app, &caller).await?;
-    Ok(axum::Json(all.iter().map(|document| document.id.to_string()).collect()))
+    Ok(axum::Json(all.iter().map(old_ids::listed).collect()))
 }
 
 /// Redlining: a document with its text
 #[utoipa::path(get, path = ONE, tag = "facades", operation_id = "redline_get",
     params(("id" = String, Path, description = "The document")),
     responses((status = 200, description = "The document", body = StoredDocument)))]
-async fn get(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named) -> HttpResult {
-    let parts = Parts { text: true, version: None };
+async fn get(
+    app: App,
+    Granted(caller): Granted<DOCUMENTS_READ>,
+    path: Keyed<String>,
+) -> HttpResult {
+    let name = key(path)?;
+    let id = old_ids::resolve(&app, &caller, &name).await?;
+    let parts = Parts { shown_id: Some(name), text: true, version: None };
     let consistency = Consistency::Linearizable;
     let viewpoint = caller.viewpoint(&app).await?;
-    documents::read(&app, &viewpoint, key(path)?, &parts, consistency, &Conditions::default()).await
+    documents::read(&app, &viewpoint, id, &parts, consistency, &Conditions::default()).await
 }
 
 /// Redlining: delete a document
@@ -180,11 +193,17 @@ async fn get(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named) ->
 async fn delete(
     app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
-    path: Named,
+    path: Keyed<String>,
     conditions: Conditions,
 ) -> HttpResult {
-    let id = key(path)?;
-    let body = json!({"message": format!("Document {id} deleted successfully")});
+    let name = key(path)?;
+    let body = json!({"message": format!("Document {name} deleted successfully")});
+    let Some(id) = old_ids::find(&app, &caller, &name).await? else {
+        // An old id ends with its document, and a repeated request still gets the first response.
+        let write = caller.idempotent_write(BodyDigests::of_nothing());
+        let first = app.replay_or(Problem::not_found(), caller.tenant, &write).await?;
+        return Ok(first.respond(StatusCode::OK, &body));
+    };
     documents::remove(&app, &caller, id, &conditions, &body).await
 }
 
@@ -195,10 +214,11 @@ async fn delete(
 async fn changes(
     app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<String>,
     Query(read): Query<Read<Page>>,
 ) -> HttpResult {
-    documents::history::version_page(&app, &caller, path, read).await
+    let id = old_ids::resolve(&app, &caller, &key(path)?).await?;
+    documents::history::version_page(&app, &caller, Ok(Segments((id,))), read).await
 }
 
 /// Redlining: append a text to a document
@@ -208,7 +228,7 @@ async fn changes(
 async fn append(
     app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
-    path: Named,
+    path: Keyed<String>,
     conditions: Conditions,
     body: Json<NewText>,
 ) -> HttpResult {
@@ -224,7 +244,7 @@ async fn append(
 async fn change(
     app: App,
     Granted(caller): Granted<DOCUMENTS_WRITE>,
-    path: Named,
+    path: Keyed<String>,
     conditions: Conditions,
     body: Json<Changes>,
 ) -> HttpResult {
@@ -264,11 +284,21 @@ struct Call {
 }
 
 impl Call {
-    async fn many(&self, documents: Vec<Redline>) -> HttpResult {
+    async fn many(&self, named: Vec<Redline>) -> HttpResult {
+        self.caller.check_size(named.len(), self.body.bytes)?;
+        let mut documents = Vec::new();
+        let mut names = BTreeMap::new();
+        for Redline { id: name, changes, .. } in named {
+            let found = old_ids::find(&self.app, &self.caller, &name).await?;
+            let id = found.map_or_else(|| name.clone(), |id| id.to_string());
+            names.insert(id.clone(), name);
+            join(&mut documents, id, changes);
+        }
         let (written, results) = self.commit(documents, OnRefusal::Report).await?;
         let mut done = Vec::new();
         let mut skipped = Vec::new();
         for RedlineResult { id, version, reason, .. } in results {
+            let id = names.remove(&id).unwrap_or(id);
             match reason.as_deref() {
                 None => done.push(json!({"id": id, "version": version})),
                 Some("not_found") => skipped.push(json!({"document": id, "reason": reason})),
@@ -281,20 +311,21 @@ impl Call {
 
     async fn one(
         &self,
-        path: Named,
+        path: Keyed<String>,
         conditions: &Conditions,
         changes: Vec<(Place, String)>,
         message: &str,
     ) -> HttpResult {
-        let id = key(path)?;
+        let name = key(path)?;
+        let id = old_ids::resolve(&self.app, &self.caller, &name).await?;
         let if_version = required_version(&self.app, &self.caller, id, conditions).await?;
         let only = Redline { id: id.to_string(), if_version, changes };
         let (written, mut results) = self.commit(vec![only], OnRefusal::Fail).await?;
         // An owner of an older build reports a refusal in the result.
-        let Some(RedlineResult { id, version: Some(version), reason, .. }) = results.pop() else {
+        let Some(RedlineResult { version: Some(version), reason, .. }) = results.pop() else {
             return Err(Problem::not_found());
         };
-        let body = json!({"id": id, "version": version, "etag": format!("\"{version}\""), "message": message});
+        let body = json!({"id": name, "version": version, "etag": format!("\"{version}\""), "message": message});
         match reason.as_deref() {
             None => Ok(tagged(written.respond(StatusCode::OK, &body), version)),
             Some("version_conflict") => {
@@ -362,10 +393,11 @@ async fn search_all(
 async fn search_one(
     app: App,
     Granted(caller): Granted<DOCUMENTS_READ>,
-    path: Named,
+    path: Keyed<String>,
     Query(window): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
-    find(&app, &caller, Some(key(path)?), window).await
+    let id = old_ids::resolve(&app, &caller, &key(path)?).await?;
+    find(&app, &caller, Some(id), window).await
 }
 
 async fn find(
@@ -379,6 +411,26 @@ async fn find(
     let found = find.first(app, &caller.viewpoint(app).await?, within, end).await?;
     let hits = found.complete(end)?.into_iter().skip(offset);
     metering::count(app, caller, metering::Request::Uncounted).await?;
-    let results = hits.map(|hit| json!({"document_id": hit.document_id, "context": hit.context, "position": hit.start}));
-    Ok(axum::Json(json!({"results": results.collect::<Value>()})))
+    let mut ids = BTreeMap::new();
+    let mut results = Vec::new();
+    for hit in hits {
+        let id = match ids.remove(&hit.document_id) {
+            Some(id) => id,
+            None => listed_id(app, caller, &hit.document_id).await?,
+        };
+        results.push(json!({"document_id": id, "context": hit.context, "position": hit.start}));
+        ids.insert(hit.document_id, id);
+    }
+    Ok(axum::Json(json!({"results": results})))
+}
+
+/// The id under which the list shows the document of a hit.
+async fn listed_id(
+    app: &App,
+    caller: &Caller<DOCUMENTS_READ>,
+    id: &str,
+) -> Result<String, Problem> {
+    let key = Document::record(DocumentId::parse(id).map_err(internal)?).key;
+    let found = app.find::<Document>(caller.tenant, key).await?;
+    Ok(found.map_or_else(|| id.to_owned(), |(document, _)| old_ids::listed(&document)))
 }

@@ -37,6 +37,7 @@ mod list;
 mod markup;
 pub(crate) mod moves;
 pub(crate) mod ocr;
+pub mod old_ids;
 pub(crate) mod portable;
 pub mod redline;
 pub(crate) mod refused;
@@ -139,6 +140,8 @@ pub(super) fn content_of<T>(id: DocumentId, read: Result<T, BlobError>) -> Resul
 /// The parameters that choose what is shown of a document.
 #[derive(Debug, Default)]
 pub struct Parts {
+    /// The old id by which the client of a facade has named the document.
+    pub shown_id: Option<String>,
     pub text: bool,
     pub version: Option<u64>,
 }
@@ -152,7 +155,7 @@ impl FromQuery for Parts {
             "version",
             "An earlier version of the text. Title and metadata are the current ones",
         );
-        Some(Self { text, version })
+        Some(Self { shown_id: None, text, version })
     }
 }
 
@@ -195,6 +198,7 @@ pub async fn read(
     let metadata = stored_metadata(&app.system.blobs.of(tenant), document.metadata).await;
     let metadata = content_of(id, metadata)?;
     let mut shown = StoredDocument::seen_by(viewpoint.user(), document.clone(), Value::Null);
+    shown.id = parts.shown_id.clone().unwrap_or(shown.id);
     let mut _memory = None;
     let version = parts.version.unwrap_or(document.version);
     if parts.text || version != document.version {

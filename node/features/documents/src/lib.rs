@@ -17,8 +17,9 @@ pub mod search;
 use answers::{LanguageModel, conversations, feedback, log};
 pub use documents::{
     Commenter, Create, Granted, NUMBER_MAX, Named, NewText, Parts, PutAccess, Redliner, all,
-    change_as_system, change_documents, check_access, check_title, history, metadata, new_id, read,
-    redline, remove, required_version, show_access, store_batch, store_new, stored_document, text,
+    change_as_system, change_documents, check_access, check_title, history, metadata, new_id,
+    old_ids, read, redline, remove, required_version, show_access, store_batch, store_new,
+    stored_document, text,
 };
 
 /// The declaration of this feature.

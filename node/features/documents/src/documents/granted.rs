@@ -11,6 +11,7 @@ use web::auth::{ANY, Caller, DOCUMENTS_READ, DOCUMENTS_WRITE, Principal};
 use web::error::{Code, Problem};
 use web::query::{Consistency, Segments};
 
+use super::old_ids;
 use super::store::stored_document;
 
 /// The caller of a route whose path names a document: it has the scope `S`, or a grant that stands for it. The
@@ -78,11 +79,9 @@ async fn admit<const S: u8>(
         Err(refusal) => refusal,
     };
     let caller = user_without_scope::<S>(parts, app, action, &refusal).await?;
-    let path = Segments::<(DocumentId,)>::from_request_parts(parts, app).await;
-    let of_page = Segments::<(DocumentId, u32)>::from_request_parts(parts, app).await;
-    let Ok(id) = path.map(|it| it.0.0).or_else(|_| of_page.map(|it| it.0.0)) else {
-        return Err(refusal);
-    };
+    let path = Segments::<(String,)>::from_request_parts(parts, app).await;
+    let Ok(Segments((name,))) = path else { return Err(refusal) };
+    let Some(id) = old_ids::find(app, &caller, &name).await? else { return Err(refusal) };
     if has_grant(app, &caller, id, action).await? { Ok(caller) } else { Err(refusal) }
 }
 
