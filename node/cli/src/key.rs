@@ -1,11 +1,15 @@
 //! `skep key`: the keys of a tenant.
 
+use std::path::PathBuf;
+
 use client::keys::{Key, NewKey, WithAddresses, WithMaker};
 
 use crate::Context;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::terms::LimitValue;
+
+mod import;
 
 const PAGE: u32 = 1_000;
 
@@ -37,6 +41,11 @@ pub enum Command {
         /// How long the old key works beside the new one, in seconds; 0 ends it now, on every node
         #[arg(long, env = "SKEP_OVERLAP", value_name = "SECONDS", default_value_t = 0)]
         overlap: u64,
+    },
+    /// Import the keys of another system, as an operator; those imported before stay as they are
+    Import {
+        /// One JSON object a line, with `tenant`, `name`, and `api_key` or `sha256`; `-` for stdin
+        file: PathBuf,
     },
     /// Change the money that a key may spend in a calendar month
     Budget(Budget),
@@ -87,6 +96,7 @@ pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
             });
             Ok(())
         }
+        Command::Import { file } => import::run(&client, &file, context.output).await,
         Command::Budget(Budget { key_id, cents }) => {
             let budget = client.set_key_budget(key_id, cents.limit()).await?.body;
             Ok(context.output.items(&[budget], &["key_id", "budget"])?)

@@ -29,6 +29,7 @@ use crate::operations::Guards;
 
 mod attempts;
 pub mod feed_token;
+pub mod imported;
 pub mod tokens;
 pub mod users;
 
@@ -401,6 +402,9 @@ fn operators_tenant(named: Result<Option<&str>, Problem>) -> Result<TenantId, Pr
 }
 
 async fn authenticate(app: &App, api_key: &str) -> Result<Arc<CachedKey>, Problem> {
+    if imported::has_form(api_key) {
+        return imported::authenticate(app, api_key).await;
+    }
     app.system.key_cache.authenticate(api_key).await.map_err(not_accepted)
 }
 

@@ -83,3 +83,20 @@ pub struct KeyBudget {
     /// The cents that the key may spend in a calendar month; `null` if it has no budget.
     pub budget: Option<u64>,
 }
+
+/// Response of `POST /v1/tenants/{id}/keys`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ImportedKey {
+    pub status: KeyImportStatus,
+    /// `null` for a revoked key.
+    pub key_id: Option<u32>,
+}
+
+/// The effect of an import. A key that was imported before is `unchanged`, or stays `revoked`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KeyImportStatus {
+    Created,
+    Unchanged,
+    Revoked,
+}

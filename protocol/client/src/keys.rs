@@ -1,6 +1,6 @@
 //! API keys of a tenant.
 
-pub use api::keys::KeyBudget;
+pub use api::keys::{ImportedKey, KeyBudget, KeyImportStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::tenants::Deleted;
@@ -144,6 +144,16 @@ impl Client {
         let call = Call::put(KEYS).segment(key_id.to_string()).segment("budget");
         let call = call.json(&serde_json::json!({ "budget": cents }))?;
         self.json(call.idempotency_key(crate::new_idempotency_key())).await
+    }
+
+    /// Imports a key of another system, as an operator. `key` has `api_key` or `sha256`, and the fields of a new key.
+    pub async fn import_key(
+        &self,
+        tenant: &str,
+        key: &serde_json::Map<String, serde_json::Value>,
+    ) -> Result<Answer<ImportedKey>, ClientError> {
+        let call = Call::post("/v1/tenants").segment(tenant).segment("keys");
+        self.json(call.json(key)?.idempotent()).await
     }
 
     pub async fn revoke_key(&self, key_id: u64) -> Result<Answer<Deleted>, ClientError> {

@@ -27,6 +27,7 @@ use crate::bodies::one_override;
 use crate::{limits, tenants};
 
 mod budgets;
+mod imports;
 pub(crate) mod makers;
 mod published;
 pub(crate) mod rotations;
@@ -43,6 +44,7 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(get), Guards::READ.while_suspended())
         .with(handler!(rotate), Guards::WRITE)
         .merge(budgets::operations())
+        .merge(imports::operations())
 }
 
 /// The routes that the published client calls.

@@ -4,6 +4,7 @@ use protocol::audit::retention::Retention;
 use protocol::features::Flags;
 use protocol::people::KeyMaker;
 use protocol::webhooks::Webhook;
+use web::auth::imported;
 use web::collections::{Erase, Export};
 use web::declaration::Declaration;
 use web::operations::Operations;
@@ -11,6 +12,7 @@ use web::rotations::KeyRotation;
 
 mod audit;
 mod bodies;
+mod imported_keys;
 mod keys;
 mod limits;
 mod operators;
@@ -46,6 +48,11 @@ pub fn declaration() -> Declaration {
         .retention(|it| Box::pin(keys::makers::expire(it)))
         .collection::<KeyRotation>(Export::Never, Erase::NoPersonalData)
         .retention(|it| Box::pin(keys::rotations::expire(it)))
+        .collection::<imported::Entry>(Export::Never, Erase::NoPersonalData)
+        .state(|start| {
+            start.keep(imported::EntryCache::default());
+            Ok(())
+        })
 }
 
 fn operations() -> Operations {

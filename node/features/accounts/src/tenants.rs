@@ -298,6 +298,8 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
     let result = app.propose(tenant, command, &write, None, StatusCode::OK).await;
     let written = result.and_then(Proposed::written).map_err(Problem::needs_audit)?;
     app.journal_deletion(tenant).await;
+    // The deletion has happened. An entry that stays has a keyed hash, and leads to no key.
+    let _ = crate::imported_keys::forget(&app, tenant).await;
     let repeated = written.replayed.is_some();
     let balance = balance(&app, tenant).await.unwrap_or_default();
     let body = api::tenants::Deleted {

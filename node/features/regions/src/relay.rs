@@ -47,17 +47,24 @@ pub fn relaying(router: Router, app: App, inbox: &Inbox) -> Router {
 }
 
 async fn route(State(relay): State<Arc<Relay>>, request: Request, next: Next) -> Response {
-    match relay.destination(&request) {
+    let Some(claim) = relay.claim(&request) else { return next.run(request).await };
+    match relay.destination(claim).await {
         Some((map, tenant)) => relay.answer(&map, tenant, request).await,
         None => next.run(request).await,
     }
 }
 
 impl Relay {
+    /// `None` in a cluster without regions.
+    fn claim(&self, request: &Request) -> Option<tenant::Claim> {
+        self.app.map().ok().filter(|map| map.has_regions())?;
+        tenant::of(&self.app, request)
+    }
+
     /// The tenant of a request, if this node may not serve it.
-    fn destination(&self, request: &Request) -> Option<(Arc<ClusterMap>, TenantId)> {
-        let map = self.app.map().ok().filter(|map| map.has_regions())?;
-        let tenant = tenant::of(&self.app, request)?;
+    async fn destination(&self, claim: tenant::Claim) -> Option<(Arc<ClusterMap>, TenantId)> {
+        let tenant = claim.tenant(&self.app).await?;
+        let map = self.app.map().ok()?;
         (!map.may_serve(map.shard_of(tenant), self.app.system.host.node())).then_some((map, tenant))
     }
 

@@ -10,7 +10,7 @@ use protocol::audit::secrets::{JWT_PREFIX, TOKEN_PREFIX};
 use protocol::keys::{ApiKey, is_admin_key};
 
 use super::users::Token;
-use super::{Principal, feed_token, tokens};
+use super::{Principal, feed_token, imported, tokens};
 use crate::app::App;
 use crate::context::Context;
 use crate::error::{Code, Problem};
@@ -79,10 +79,10 @@ impl Attempt<'_> {
         limiter.note_refused(self.source, digest);
     }
 
-    /// Whether the credential has the form and the checksum of an API key or an operator key.
+    /// Whether the credential has the form and the checksum of an API key or an operator key, or may be imported.
     fn is_key(&self) -> bool {
         let text = self.credential.expose();
-        is_admin_key(text) || ApiKey::parse(text).is_ok()
+        is_admin_key(text) || ApiKey::parse(text).is_ok() || imported::has_form(text)
     }
 
     fn is_genuine_token(&self) -> bool {
