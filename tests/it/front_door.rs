@@ -268,6 +268,18 @@ async fn a_source_that_guesses_gets_429_and_its_valid_keys_pass() {
 }
 
 #[tier::api]
+async fn unknown_keys_of_another_system_count_as_guesses_and_an_imported_one_passes() {
+    behind_a_proxy(async |node| {
+        let home = account(node, "has moved in", json!({})).await?;
+        let keys = [0, 1, 2, 3, 4].map(|number| format!("anno_pro_{}_{number}", home.id));
+        crate::moving_in::import(node, &home.id, json!({"api_key": keys[4]})).await?.ok(200)?;
+        let sent = keys.each_ref().map(String::as_str);
+        same("keys", statuses(node, "192.0.2.84", &sent).await?, vec![401, 401, 401, 429, 200])
+    })
+    .await;
+}
+
+#[tier::api]
 async fn revoked_credentials_that_are_retried_lock_no_source_out() {
     behind_a_proxy(async |node| {
         let home = account(node, "revokes", json!({})).await?;

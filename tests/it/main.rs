@@ -56,6 +56,7 @@ mod language_model;
 mod limits;
 mod markup;
 mod models;
+mod moving_in;
 mod openapi;
 mod ops;
 mod paged;

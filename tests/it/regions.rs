@@ -136,8 +136,11 @@ async fn every_credential_is_relayed(
     let sign_in = json!({"email": user["email"], "password": user["password"]});
     let session =
         Request::post("/v1/sessions").json(sign_in.to_string()).send(&url).await?.json()?;
+    let imported = "a-key-of-another-system";
+    crate::moving_in::import(cluster, &tenant.id, json!({"api_key": imported})).await?.ok(200)?;
     let listing = || Request::get("/v1/documents");
     for request in [
+        listing().bearer(imported),
         listing().header("X-API-Key", key),
         listing().bearer(&text(&issued, "access_token")?),
         listing().bearer(&text(&session, "access_token")?),

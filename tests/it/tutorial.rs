@@ -58,6 +58,11 @@ async fn the_commands_of_the_guide_to_leaving_print_what_it_shows() -> Result<()
 }
 
 #[tier::faults]
+async fn the_commands_of_the_guide_to_moving_in_print_what_it_shows() -> Result<()> {
+    check_with_tools("node/docs/guides/moving-in.md").await
+}
+
+#[tier::faults]
 async fn the_commands_of_the_guide_to_single_sign_on_print_what_it_shows() -> Result<()> {
     let page = "node/docs/guides/single-sign-on.md";
     if lacks_tools(page) {
