@@ -8,6 +8,10 @@ use crate::stage::{call, on_shared_nodes, same, text, unlimited_account};
 
 const OLD: &str = "3f2b8c1e-5a47-4d09-9c63-7e1d20b4a8f5";
 
+fn change(id: &str, target: &str) -> Value {
+    json!({"document_id": id, "target_text": target, "replacement": "X"})
+}
+
 #[tier::api]
 async fn the_facades_take_and_show_an_old_id() {
     on_shared_nodes(async |cluster| {
@@ -29,9 +33,9 @@ async fn the_facades_take_and_show_an_old_id() {
         same("ids", shown, Value::from(vec![OLD; 5]))?;
         get(&format!("{url}/changes")).await?;
 
-        let change = |id: &str, old: &str| json!({"document_id": id, "target_text": old, "replacement": "X"});
         let changes = [change(&text(&new, "id")?, "rent"), change(OLD, "due"), change("none", "a")];
-        let done = patch("/redline/documents/redline/target", json!({"documents": changes})).await?;
+        let done =
+            patch("/redline/documents/redline/target", json!({"documents": changes})).await?;
         same("changed", &done["documents"], &json!([{"id": OLD, "version": 3}]))?;
         same("skipped", &done["skipped"], &json!([{"document": "none", "reason": "not_found"}]))?;
         same("text", &get(&url).await?["text"], &json!("The X is X. Pay."))?;
