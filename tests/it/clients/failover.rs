@@ -56,8 +56,9 @@ async fn each_interface_goes_on_at_another_node_with_all_that_was_acknowledged()
         let attack = json!([{"role": "user", "content": ATTACK}]);
         let litellm = json!({"input_type": "request", "texts": [ATTACK]});
         let rent = json!("The rent of Elm House is 900 euros.");
+        let cited = json!("The rent of Elm House is 900 euros.\n\nSources:\n- [1] Lease");
         for (path, body, pointer, wanted) in [
-            (format!("/redline/documents/{lease}"), None, "/text", rent.clone()),
+            (format!("/redline/documents/{lease}"), None, "/text", rent),
             (format!("/apfa/conversations/{talk}"), None, "/title", json!("Rent")),
             (format!("/anno/v1/watch/{watch}"), None, "/watch/status", json!("active")),
             ("/smartcompute/status/door".into(), None, "/status", json!("completed")),
@@ -68,7 +69,7 @@ async fn each_interface_goes_on_at_another_node_with_all_that_was_acknowledged()
                 "/results/0/id",
                 json!("ferry"),
             ),
-            ("/openai/v1/chat/completions".into(), Some(chat), "/citations/0/text", rent),
+            ("/openai/v1/chat/completions".into(), Some(chat), "/choices/0/message/content", cited),
             (
                 "/openai/v1/moderations".into(),
                 Some(json!({"input": ATTACK})),
