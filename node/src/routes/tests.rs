@@ -8,6 +8,7 @@ use serde_json::Value;
 use web::docs;
 
 mod bodies;
+mod generators;
 mod media;
 
 // The program of the package openapi-spec-validator from PyPI, if it is not in PATH.
@@ -51,6 +52,18 @@ fn every_operation_keeps_its_id_and_shares_it_with_none() {
     }
     let new: Vec<_> = found.difference(&known).collect();
     assert!(new.is_empty(), "`just sdks` adds them to ids.txt: {new:#?}");
+}
+
+#[test]
+fn the_reference_begins_with_documents_and_has_a_section_for_each_tag() {
+    let document = document();
+    let sections = document["tags"].as_array().unwrap();
+    assert_eq!(sections[0]["name"], "documents");
+    let listed: BTreeSet<_> = sections.iter().map(|section| section["name"].as_str()).collect();
+    let operations = operations(&document).into_values();
+    let used: BTreeSet<_> = operations.map(|operation| operation["tags"][0].as_str()).collect();
+    let odd: Vec<_> = listed.symmetric_difference(&used).collect();
+    assert!(odd.is_empty(), "missing or unused in openapi/sections.rs: {odd:?}");
 }
 
 #[test]

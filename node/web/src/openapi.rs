@@ -24,8 +24,14 @@ use crate::foreign::Interface;
 use crate::json::Empty;
 use crate::query::NoQuery;
 
+mod sections;
+
 /// Path of the document.
 pub const PATH: &str = "/openapi.json";
+
+const INTRODUCTION: &str = "Stores the documents of your customers, searches them, and answers \
+    questions with citations.\n\nTo begin, authorize with an API key, store a text with \
+    `POST /v1/documents`, and ask about it with `POST /v1/answers`.";
 
 /// The response of every problem, for the annotations of handlers: `(status = 409, response = ProblemResponse)`.
 #[derive(Debug)]
@@ -58,7 +64,7 @@ impl ToSchema for Binary {}
 /// The document without operations.
 pub(crate) fn base() -> OpenApi {
     let mut info = Info::new("skep", env!("CARGO_PKG_VERSION"));
-    info.description = Some("Document ML back end, replicated, in one binary.".to_owned());
+    info.description = Some(INTRODUCTION.to_owned());
     let mut components = Components::new();
     let mut schemas = Vec::new();
     add::<Body>(&mut schemas);
@@ -141,6 +147,7 @@ pub fn document(mut openapi: OpenApi, interfaces: &'static [Interface]) -> OpenA
     components.schemas.remove(&*Empty::name());
     refer_to_items(&mut components);
     openapi.components = Some(components);
+    openapi.tags = Some(sections::tags());
     openapi
 }
 
