@@ -10,6 +10,7 @@ use toml::{Table, Value};
 use crate::docs::pages;
 
 mod docs;
+mod guides;
 mod imports;
 mod layers;
 
