@@ -17,6 +17,7 @@ use tests::{Cluster, Probe, READY_WITHIN, free_ports, until};
 
 use crate::stage::{NODES, listen, on_shared_nodes, skipped};
 
+mod application;
 mod production;
 
 const WILDCARD: char = '…';
