@@ -57,7 +57,7 @@ async fn a_typescript_program_goes_on_when_its_node_is_killed() {
         scenario: include_str!("../fixtures/sdk.ts"),
         calls: "calls.mjs",
         tools: "node --version && npx --yes --package=typescript@7 tsc --version",
-        install: "mkdir sdk && cp -r $SDK/package.json $SDK/tsconfig.json $SDK/src sdk && \
+        install: "mkdir sdk && cp -r $SDK/*.json $SDK/*.mjs $SDK/src sdk && \
             echo '{\"type\": \"module\"}' > package.json && npm install --loglevel error ./sdk && \
             npx --yes --package=typescript@7 tsc --strict --module nodenext --target es2022 \
                 --types '' scenario.ts example.ts tutorial.ts guide.ts",
