@@ -30,8 +30,9 @@ def main() -> None:
     operator = Skep()
     customers = []
     for folder in entries(CUSTOMERS):
-        register(operator, folder.name, password)
-        customer = sign_in(folder.name, password)
+        domain = folder.name.lower()
+        register(operator, domain, password)
+        customer = sign_in(domain, password)
         upload(customer, folder)
         ask(customer, question)
         customers.append(customer)
@@ -99,5 +100,5 @@ def entries(folder: Path) -> list[Path]:
 if __name__ == "__main__":
     try:
         main()
-    except SkepError as error:
+    except (SkepError, OSError) as error:
         sys.exit(str(error))

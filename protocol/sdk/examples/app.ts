@@ -25,10 +25,11 @@ async function main(): Promise<void> {
   const question = process.argv.slice(2).join(' ') || QUESTION;
   const operator = new Skep();
   const customers: Customer[] = [];
-  for (const domain of entries(CUSTOMERS)) {
+  for (const folder of entries(CUSTOMERS)) {
+    const domain = folder.toLowerCase();
     await register(operator, domain, password);
     const customer = await signIn(domain, password);
-    await upload(customer, join(CUSTOMERS, domain));
+    await upload(customer, join(CUSTOMERS, folder));
     await ask(customer, question);
     customers.push(customer);
   }
