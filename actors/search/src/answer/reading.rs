@@ -1,7 +1,7 @@
 //! Chooses the answer from the scores of a reranker, a reader and the words. The caller runs the models.
 //!
 //! A reranker measures the topic and a reader overlooks similar names, so the words weigh in as a veto. The weights
-//! come from logistic regressions on the sets that `node/docs/answers.md` names. `benches questions` shows the effect
+//! come from logistic regressions on the sets that `node/docs/answer-quality.md` names. `benches questions` shows the effect
 //! of a change.
 
 use std::collections::HashSet;

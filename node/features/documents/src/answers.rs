@@ -113,7 +113,7 @@ impl FromShape for Request {
 }
 
 pub fn conversation(item: Item<'_, '_>) -> Option<RecordKey> {
-    item.about("A name of your choice. Questions with the same one share their context. Needs `jobs:write`")
+    item.about("A name of your choice. Questions with the same one share their context. Needs `documents:write`")
         .example("chat-1")
         .parsed(RecordKey::parse)
 }
