@@ -8,7 +8,7 @@ _default:
 check: && test
     cargo fmt --all --check
     cargo clippy --locked --workspace --all-targets -- -D warnings
-    if command -v cargo-deny >/dev/null; then cargo deny --config .deny.toml check; else echo "cargo-deny is not installed: licences and advisories are NOT checked"; fi
+    CHECK_ADVISORIES="${CHECK_ADVISORIES:-1}" .ci/check licences
 
 # Fix format and lints where a tool can.
 fix:
