@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use axum::Extension;
 use axum::body::{Body, to_bytes};
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::header::{ACCEPT, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
 use axum::response::Response;
@@ -27,10 +27,14 @@ use web::error::{BODY_BYTES_MAX, Code, HttpResult, Problem};
 use web::foreign::ProtocolError;
 use web::json::{FromShape, Json, Object, request_schemas};
 use web::operations::{Guards, HandlerExt as _, Operations, handler};
+use web::signed::Origin;
 
 use self::tools::Tools;
 
+mod blanks;
 mod calls;
+mod parts;
+mod results;
 mod tools;
 
 /// Bytes of one message.
@@ -78,9 +82,11 @@ async fn serve(
     caller: Caller<ANY>,
     // The route of a tool gets the key with the other headers.
     Extension(tools): Extension<SharedTools>,
+    own: Origin,
     mut head: Parts,
     body: Json<Message>,
 ) -> HttpResult {
+    check_origin(&app, &own, &head.headers)?;
     head.headers.insert(ACCEPT, ACCEPTED);
     let server = Server {
         tools: Arc::clone(tools.get_or_init(|| Arc::new(Tools::new(&app)))),
@@ -102,6 +108,17 @@ async fn serve(
         std::mem::take(&mut *limit_headers.lock().unwrap_or_else(PoisonError::into_inner));
     response.headers_mut().extend(limit_headers);
     checked(response).await
+}
+
+/// The specification demands 403 for a page of a foreign origin.
+fn check_origin(app: &App, own: &Origin, headers: &HeaderMap) -> Result<(), Problem> {
+    let Some(page) = headers.get(ORIGIN) else { return Ok(()) };
+    let listed = &app.http_state.front_door.cors.origins;
+    if page == own.as_str() || listed.iter().any(|origin| origin == "*" || page == origin) {
+        return Ok(());
+    }
+    let detail = "http.cors_origins does not name the origin of this page";
+    Err(Problem::new(Code::AddressRefused).detail(detail))
 }
 
 /// Keeps an error in JSON-RPC, from which a client learns the revisions of the server. Any other becomes a problem.

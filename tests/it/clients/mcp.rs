@@ -83,6 +83,77 @@ async fn a_client_learns_the_revisions_from_an_error_in_json_rpc() {
     .await;
 }
 
+#[tier::api]
+async fn a_long_document_comes_in_parts_that_give_its_text() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "parts", json!({})).await?.key;
+        let whole = "Der \"Hof\" wird wöchentlich gekehrt.\n".repeat(2_200);
+        let stored = tool(cluster, 0, key, "put_document", json!({"text": whole})).await?;
+        let id = text(&stored["structuredContent"], "id")?;
+        let mut joined = String::new();
+        let mut next = Value::Null;
+        for node in 0..3 {
+            let read =
+                tool(cluster, node, key, "get_document", json!({"id": id, "part": next})).await?;
+            ensure!(text(&read["content"][0], "text")?.len() < 41_000, "a part is too long");
+            joined += &text(&read["structuredContent"], "text")?;
+            next = read["structuredContent"]["part"]["next"].clone();
+        }
+        ensure!(next.is_null() && joined == whole, "{} bytes before part {next}", joined.len());
+        for (name, arguments) in [
+            ("get_document", json!({"id": id, "part": 4})),
+            ("get_document", json!({"id": id, "part": 0})),
+            ("put_document", json!({"text": "a", "part": 2})),
+        ] {
+            same(name, &tool(cluster, 0, key, name, arguments).await?["isError"], &json!(true))?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tier::api]
+async fn an_empty_string_is_no_argument_and_a_refused_redline_is_an_error() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "blanks", json!({})).await?.key;
+        let new =
+            json!({"id": "", "file_id": "", "text": "The old gate.", "metadata": {"note": ""}});
+        let id =
+            text(&tool(cluster, 0, key, "put_document", new).await?["structuredContent"], "id")?;
+        let change = json!({"target": {"text": "old "}, "replacement": ""});
+        for is_error in [false, true] {
+            let redline = json!({"documents": [{"id": id, "changes": [change]}]});
+            let result = tool(cluster, 0, key, "redline", redline).await?;
+            same("the error", &result["isError"], &json!(is_error))?;
+        }
+        let found =
+            tool(cluster, 0, key, "search", json!({"query": "gate", "collection": ""})).await?;
+        let hit = &found["structuredContent"]["data"][0];
+        same("the hit", json!([hit["text"], hit["metadata"]]), json!(["The gate.", {"note": ""}]))
+    })
+    .await;
+}
+
+#[tier::api]
+async fn a_page_of_a_foreign_origin_is_refused() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "origins", json!({})).await?.key;
+        let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/list"});
+        for (origin, status) in
+            [("http://skep", 200), ("https://other.example", 403), ("null", 403)]
+        {
+            let request = Request::post("/mcp").bearer(key).header("origin", origin);
+            same(
+                origin,
+                request.json(message.to_string()).send(&cluster.url(0)).await?.status,
+                status,
+            )?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
 #[tier::faults]
 async fn an_agent_goes_on_at_another_node_after_the_owner_is_killed() {
     on_three_nodes(Options::default(), async |cluster| {

@@ -1,4 +1,4 @@
-//! Turns a tool call into a request to its route, and the response into the result of the tool.
+//! Turns a tool call into a request to its route.
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -6,15 +6,15 @@ use axum::http::header::{CONTENT_LENGTH, IF_MATCH, IF_NONE_MATCH, RETRY_AFTER};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Request};
 use axum::response::Response;
+use base::shares::compute;
 use protocol::id::DocumentId;
-use rmcp::model::{CallToolResult, ContentBlock, JsonObject};
+use rmcp::model::{CallToolResult, JsonObject};
 use serde_json::Value;
 use tower::ServiceExt as _;
 
+use super::blanks;
+use super::results::{Selection, error};
 use super::tools::{DOCUMENTS, Route, Tool};
-
-/// A longer result is sent only as text, because its parsed form would take many times its size.
-const STRUCTURED_BYTES_MAX: usize = 256 << 10;
 
 /// The end of a call.
 pub(super) struct Outcome {
@@ -35,16 +35,17 @@ pub(super) async fn call(
     mut arguments: JsonObject,
     head: &Parts,
 ) -> Outcome {
+    blanks::remove(&mut arguments);
+    let selection = Selection::take(tool, &mut arguments);
     let request = target(tool.route, &mut arguments).and_then(|to| request(to, arguments, head));
-    match request {
-        Ok(request) => {
+    match (selection, request) {
+        (Ok(selection), Ok(request)) => {
             let Ok(response) = router.clone().oneshot(request).await;
-            outcome(response).await
+            outcome(response, selection).await
         }
-        Err(mistake) => Outcome {
-            result: CallToolResult::error(vec![ContentBlock::text(mistake)]),
-            limit_headers: HeaderMap::new(),
-        },
+        (Err(mistake), _) | (_, Err(mistake)) => {
+            Outcome { result: error(mistake), limit_headers: HeaderMap::new() }
+        }
     }
 }
 
@@ -64,7 +65,7 @@ fn target(route: Route, arguments: &mut JsonObject) -> Result<Target, &'static s
                 path.push_str(&format!("&version={version}"));
             }
             if !arguments.is_empty() {
-                return Err("this tool takes only `id` and `version`");
+                return Err("this tool takes only `id`, `version` and `part`");
             }
             Ok(Target { method: Method::GET, path })
         }
@@ -89,7 +90,7 @@ fn markup_target(arguments: &mut JsonObject) -> Result<Target, &'static str> {
         Some(_) => return Err("`state` must be open or all"),
     };
     if !arguments.is_empty() {
-        return Err("this tool takes only `id` and `state`");
+        return Err("this tool takes only `id`, `state` and `part`");
     }
     Ok(Target { method: Method::GET, path: format!("{DOCUMENTS}/{id}/markup?state={state}") })
 }
@@ -115,7 +116,7 @@ fn request(to: Target, arguments: JsonObject, head: &Parts) -> Result<Request<Bo
     Ok(Request::from_parts(head, body))
 }
 
-async fn outcome(response: Response) -> Outcome {
+async fn outcome(response: Response, selection: Selection) -> Outcome {
     let (head, body) = response.into_parts();
     let mut limit_headers = HeaderMap::new();
     for (name, value) in &head.headers {
@@ -123,18 +124,14 @@ async fn outcome(response: Response) -> Outcome {
             limit_headers.append(name, value.clone());
         }
     }
+    let broken = || error("the result broke off; a change may have been made");
     // Each route bounds its own response.
     let Ok(bytes) = to_bytes(body, usize::MAX).await else {
-        let broken = ContentBlock::text("the result broke off; a change may have been made");
-        return Outcome { result: CallToolResult::error(vec![broken]), limit_headers };
+        return Outcome { result: broken(), limit_headers };
     };
-    let content = vec![ContentBlock::text(String::from_utf8_lossy(&bytes))];
-    let mut result = match head.status.is_success() {
-        true => CallToolResult::success(content),
-        false => CallToolResult::error(content),
-    };
-    if bytes.len() <= STRUCTURED_BYTES_MAX {
-        result.structured_content = serde_json::from_slice(&bytes).ok();
-    }
+    let status = head.status;
+    let size = bytes.len();
+    let select = move || selection.result(status, &String::from_utf8_lossy(&bytes));
+    let result = compute(size, select).await.unwrap_or_else(|_| broken());
     Outcome { result, limit_headers }
 }

@@ -44,6 +44,7 @@ pub(super) struct Tool {
 }
 
 pub(super) const DOCUMENTS: &str = "/v1/documents";
+pub(super) const REDLINE: &str = "/v1/documents/redline";
 
 /// None of them decides a suggestion: that is left to a person.
 const TOOLS: [Tool; 11] = [
@@ -90,7 +91,8 @@ const TOOLS: [Tool; 11] = [
         route: Route::GetDocument,
         scope: Scope::DocumentsRead,
         effect: Effect::Reads,
-        description: "Returns a stored document with its text.",
+        description: "Returns a stored document with its text. A long one comes in parts: ask for the next \
+                      with `part` and the same `version`, or use `search`.",
     },
     Tool {
         name: "put_document",
@@ -102,7 +104,7 @@ const TOOLS: [Tool; 11] = [
     },
     Tool {
         name: "redline",
-        route: Route::Post("/v1/documents/redline"),
+        route: Route::Post(REDLINE),
         scope: Scope::DocumentsWrite,
         effect: Effect::Writes,
         description: "Replaces parts of documents, each named by a `target` text or a `range`. `dry_run` shows \
@@ -164,9 +166,13 @@ impl Tools {
 }
 
 impl Tool {
+    pub(super) fn is_read_only(&self) -> bool {
+        matches!(self.effect, Effect::Reads | Effect::Fetches)
+    }
+
     fn describe(&self, document: &Value) -> rmcp::model::Tool {
         let hints = ToolAnnotations::new()
-            .read_only(matches!(self.effect, Effect::Reads | Effect::Fetches))
+            .read_only(self.is_read_only())
             .destructive(self.effect == Effect::Writes)
             .open_world(self.effect == Effect::Fetches);
         rmcp::model::Tool::new(self.name, self.description, Arc::new(self.arguments(document)))
@@ -213,6 +219,11 @@ impl Tool {
                 schema
             }
         };
+        if self.is_read_only() || schema["properties"].get("dry_run").is_some() {
+            let about = "The part of a long result, as its `part.next` names it; 1 if absent";
+            schema["properties"]["part"] =
+                json!({"type": "integer", "minimum": 1, "description": about});
+        }
         // A tool has one result.
         schema["properties"].as_object_mut().map(|fields| fields.remove("stream"));
         schema.as_object().cloned().unwrap_or_default()
