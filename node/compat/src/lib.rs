@@ -28,6 +28,8 @@ pub fn declaration() -> Declaration {
             Erase::With(|it| Box::pin(apfa::background::sweep(it))),
         )
         .collection::<sentinel::background::JobFiles>(Export::Never, Erase::NoPersonalData)
+        .collection::<sentinel::quarantined::QuarantineCount>(Export::Never, Erase::NoPersonalData)
+        .task("quarantine", |app| Box::pin(sentinel::quarantined::run(app)))
 }
 
 fn operations() -> Operations {

@@ -6,6 +6,7 @@ use web::operations::Operations;
 pub(crate) mod background;
 mod bills;
 mod probes;
+pub(crate) mod quarantined;
 mod reports;
 mod scans;
 mod signup;

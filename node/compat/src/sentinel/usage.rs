@@ -24,11 +24,12 @@ pub(super) fn dashboard_route() -> Operations {
     responses((status = 200, description = "Calls, documents, quota and cost", body = Value)))]
 async fn dashboard(app: App, caller: Caller<USAGE_READ>) -> HttpResult {
     let fetched = app.fetch(reads::usage(caller.tenant, Period::CurrentMonth)).await?;
+    let quarantined = super::quarantined::of(&app, caller.tenant, &fetched.value).await?;
     Ok(fetched.render(|Report { usage, limit, remaining, .. }, _| {
         let used = limit.map_or(0.0, |limit| usage.units as f64 / limit.max(1) as f64);
         let cost = api::whole_units(usage.cost_micros, &app.system.router.terms().currency);
         json!({
-            "total_calls": usage.calls, "documents_scanned": usage.documents, "quarantined_documents": null,
+            "total_calls": usage.calls, "documents_scanned": usage.documents, "quarantined_documents": quarantined,
             "quota_limit": limit.unwrap_or(UNLIMITED), "quota_remaining": remaining.unwrap_or(UNLIMITED),
             "quota_percentage_used": used * 100.0, "cost_dollars": cost,
         })

@@ -121,6 +121,10 @@ async fn charge_and_score(
     // The request is committed and counted: repeating it with its Idempotency-Key costs nothing more.
     let scored = score(app, caller.tenant, looked_up, detector, &written).await;
     let (results, nodes) = scored.map_err(|problem| problem.outcome(Outcome::Unknown))?;
+    if written.replayed.is_none() {
+        let quarantined = results.iter().filter(|result| result.rendered.verdict.quarantine);
+        system.slots.quarantined.add(caller.tenant, quarantined.count() as u64);
+    }
     Ok((written, Scores { results, nodes, model }))
 }
 
