@@ -1,30 +1,30 @@
 //! The facade `/apfa` for clients of APFA: advice, documents, search and the status of the index. Its modules have
 //! the other routes.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
+use api::anonymize::Sensitivity;
 use api::search::{Citation, CitedAnswer};
 use axum::http::StatusCode;
 use documents::answers::{Ask, PASSAGES_DEFAULT, conversation};
 use documents::search::{Hit, PASSAGES_MAX, Search, indexes, metering};
 use documents::{Granted, old_ids, stored_document};
+use jobs::anonymize::classify;
 use protocol::TenantId;
-use protocol::documents::Document;
 use protocol::documents::search::{Mode, Scope};
 use protocol::features::Feature;
-use protocol::id::DocumentId;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
-use web::error::{HttpResult, Problem, internal};
+use web::error::{HttpResult, Problem};
 use web::json::{FromShape, Json, Object, WithStored, request_schemas};
 use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Keyed, Parameters, Query, key, time};
 use web::replies::IdempotentRequest;
 
+use self::hits::{best, created_at, results};
 use self::listing::shown;
 
 mod account;
@@ -32,6 +32,7 @@ mod admin;
 pub(crate) mod background;
 mod checkout;
 mod conversations;
+mod hits;
 mod listing;
 mod probes;
 mod sign_in;
@@ -90,10 +91,11 @@ impl FromShape for Advice {
 async fn advice(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Advice>) -> HttpResult {
     let demand = body.value.0.demand(&caller)?;
     let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand);
+    let asked = classify(&body.value.0.search.query.question);
     let compute = async |grant| {
         let (admitted, draft) = body.value.0.retrieve(&app, &caller, grant, body.digests).await?;
         let answer = draft.finish(|_| {}).await;
-        Ok(admitted.respond(StatusCode::OK, &advice_of(answer)))
+        Ok(admitted.respond(StatusCode::OK, &advice_of(answer, asked)))
     };
     once.respond(compute).await
 }
@@ -105,7 +107,8 @@ fn sources_of(citations: &[Citation]) -> Value {
     sources.collect()
 }
 
-fn advice_of(answer: CitedAnswer) -> Value {
+/// `asked` is the class of the question.
+fn advice_of(answer: CitedAnswer, asked: Sensitivity) -> Value {
     let time = answer.timings;
     // There are no agents, no cache of answers and no detection of bias, so their fields are empty.
     json!({
@@ -113,7 +116,8 @@ fn advice_of(answer: CitedAnswer) -> Value {
         "processing_time_ms": time.total_ms, "was_cached": false, "cache_hit_rate": 0, "agent_trace": [],
         "performance_metrics": {"total_latency_ms": time.total_ms, "rag_retrieval_ms": time.retrieval_ms,
             "llm_inference_ms": time.model_ms, "cache_lookup_ms": 0, "agent_coordination_ms": 0},
-        "bias_detection_results": {},
+        "bias_detection_results": {}, "classification": asked.max(classify(&answer.answer)),
+        "withheld": answer.withheld, "notice": answer.notice, "unsupported": answer.unsupported,
     })
 }
 
@@ -225,25 +229,11 @@ async fn created_in(
     }
     let ids: BTreeSet<String> = hits.iter().map(|hit| hit.document_id.clone()).collect();
     for id in ids {
-        let key = Document::record(DocumentId::parse(&id).map_err(internal)?).key;
-        let found = app.find::<Document>(tenant, key).await?;
-        if found.is_none_or(|(document, _)| !period_ms.contains(&document.created_at.0)) {
+        if created_at(app, tenant, &id).await?.is_none_or(|at| !period_ms.contains(&at.0)) {
             hits.retain(|hit| hit.document_id != id);
         }
     }
     Ok(hits)
-}
-
-/// Each document once, with its best passage.
-fn results(hits: &[Hit], least: f32) -> Vec<WithStored<&RawValue>> {
-    let mut seen = HashSet::new();
-    let best = hits.iter().filter(|hit| hit.score >= least && seen.insert(&hit.document_id));
-    let shown = best.map(|hit| {
-        let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text,
-            "quarantined": hit.quarantined});
-        WithStored::new(fields, "document_metadata", &*hit.metadata)
-    });
-    shown.collect()
 }
 
 /// APFA: find documents
@@ -261,9 +251,10 @@ async fn find(
     let began = Instant::now();
     let hits = search.run(&app, &viewpoint, admitted.grant()).await?.hits;
     let hits = created_in(&app, caller.tenant, hits, created_ms).await?;
+    let all = best(hits, least);
+    let page = all.get(offset..all.len().min(offset + limit)).unwrap_or_default();
+    let page = results(&app, caller.tenant, page).await?;
     let charged = admitted.charge_get(&app, &caller).await?;
-    let all = results(&hits, least);
-    let page: Vec<_> = all.iter().skip(offset).take(limit).collect();
     let fields = json!({"query": query, "total_results": all.len(), "page": offset / limit + 1,
         "page_size": limit, "search_time_ms": began.elapsed().as_secs_f64() * 1e3});
     Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "results", page)))
@@ -311,8 +302,9 @@ async fn similar(
     let mut hits = search.run(&app, &viewpoint, admitted.grant()).await?.hits;
     let charged = admitted.charge_get(&app, &caller).await?;
     hits.retain(|hit| hit.document_id != id);
-    let mut found = results(&hits, least);
+    let mut found = best(hits, least);
     found.truncate(limit);
+    let found = results(&app, caller.tenant, &found).await?;
     let fields = json!({"document_id": name, "total_results": found.len(),
         "similarity_threshold": (f64::from(least) * 1e6).round() / 1e6});
     Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "similar_documents", found)))
@@ -349,8 +341,9 @@ async fn semantic(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Semantic>
     let compute = async |admitted| {
         let Semantic(search, limit) = body.value;
         let (charged, found) = search.run_counted(&app, &caller, admitted, body.digests).await?;
-        let mut results = results(&found.hits, 0.0);
-        results.truncate(limit);
+        let mut hits = best(found.hits, 0.0);
+        hits.truncate(limit);
+        let results = results(&app, caller.tenant, &hits).await?;
         let fields = json!({"total_results": results.len()});
         Ok(charged.respond(StatusCode::OK, &WithStored::new(fields, "results", results)))
     };

@@ -275,3 +275,30 @@ async fn probes_and_refusals_need_no_credential() {
     })
     .await;
 }
+
+#[tier::api]
+async fn advice_has_a_class_its_log_is_anonymized_and_a_hit_has_a_date() {
+    on_shared_nodes(async |cluster| {
+        let key = &account(cluster, "governance", json!({})).await?.key;
+        let post =
+            async |path: &str, body: Value| call(cluster, 0, key, "POST", path, Some(&body)).await;
+        let stored =
+            post("/v1/documents", json!({"text": "The rate is 4 percent."})).await?.ok(201)?;
+        for (query, class) in [
+            ("My SSN is 536-90-4399. What is the rate?", "restricted"),
+            ("CONFIDENTIAL: what is the rate?", "internal"),
+            ("What is confidentiality?", "public"),
+        ] {
+            let advice = post("/apfa/generate-advice", json!({"query": query})).await?.ok(200)?;
+            same(query, &advice["classification"], &json!(class))?;
+        }
+        let export = "/v1/exports/questions?format=ndjson";
+        let log = call(cluster, 0, key, "GET", export, None).await?.text();
+        ensure!(log.contains("My SSN is <SSN_1>.") && !log.contains("536-90"), "{log}");
+        let found =
+            post("/apfa/documents/semantic-search", json!({"query": "rate"})).await?.ok(200)?;
+        let metadata = &found["results"][0]["document_metadata"];
+        same("the date", text(metadata, "creation_date")?, text(&stored, "created_at")?)
+    })
+    .await;
+}

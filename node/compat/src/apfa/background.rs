@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use api::anonymize::Sensitivity;
 use axum::http::StatusCode;
 use base::clock;
 use base::grant::Grant;
 use documents::answers::{Draft, has_language_model};
+use jobs::anonymize::classify;
 use protocol::admission::Demand;
 use protocol::jobs::Blob;
 use protocol::people::UserId;
@@ -79,6 +81,7 @@ pub(super) async fn start(
 ) -> HttpResult {
     let demand = Demand { meter: body.value.0.demand(&caller)?.meter, ..storing(1) };
     let once = IdempotentRequest::new(&app, &caller, body.digests).demand(demand);
+    let asked = classify(&body.value.0.search.query.question);
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;
@@ -97,7 +100,7 @@ pub(super) async fn start(
             } else {
                 (draft.finish(|_| {}).await, None)
             };
-            let answer = app.system.blobs.put_json(grant, &advice_of(answer)).await?;
+            let answer = app.system.blobs.put_json(grant, &advice_of(answer, asked)).await?;
             let now = clock::now();
             let awaits_model = pending.is_some();
             let quoted = admitted.quoted.clone();
@@ -116,7 +119,7 @@ pub(super) async fn start(
                 let app = app.clone();
                 tokio::spawn(async move {
                     if let Err(problem) =
-                        blobs::operation(Box::pin(request.finish(&app, grant, draft))).await
+                        blobs::operation(Box::pin(request.finish(&app, grant, draft, asked))).await
                     {
                         warn!(%tenant, code = ?problem.code(), "advice of the model not stored");
                     }
@@ -183,10 +186,16 @@ impl AdviceRequest {
     }
 
     /// Replaces the extractive answer by that of the language model.
-    async fn finish(mut self, app: &App, grant: Grant, draft: Draft) -> Result<(), Problem> {
+    async fn finish(
+        mut self,
+        app: &App,
+        grant: Grant,
+        draft: Draft,
+        asked: Sensitivity,
+    ) -> Result<(), Problem> {
         let within = Duration::from_millis(ANSWER_WITHIN_MS);
         let answer = tokio::time::timeout(within, Box::pin(draft.finish(|_| {}))).await;
-        let advice = advice_of(answer.map_err(|_| Code::Deadline)?);
+        let advice = advice_of(answer.map_err(|_| Code::Deadline)?, asked);
         self.answer = app.system.blobs.put_json(grant, &advice).await?;
         self.awaits_model = false;
         self.updated_at = clock::now();

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use api::files::Unread;
 use axum::Json;
 use protocol::documents::Document;
 use serde_json::{Value, json};
@@ -106,10 +107,12 @@ pub(super) async fn list(
 /// A document without its text.
 pub(super) fn shown(document: &Document) -> Value {
     let id = document.id.to_string();
+    let unread = document.unread().iter().cloned().map(Unread::from);
+    let unread = document.reading.is_some().then(|| Vec::from_iter(unread));
     json!({"id": id, "document_id": id, "filename": file_name(document), "file_size": document.text.blob.bytes,
         "uploaded_at": document.created_at.to_string(), "processing_status": COMPLETED, "tags": [],
         "document_type": document.title.as_deref().and_then(document_type), "chunk_count": null,
-        "error_message": null})
+        "error_message": null, "unread": unread})
 }
 
 /// APFA's pages fail on a document without a name.

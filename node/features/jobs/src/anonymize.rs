@@ -11,7 +11,7 @@ use base::grant::Grant;
 use protocol::models::{ModelId, NAMES, Task};
 use protocol::tenants::Tenant;
 use protocol::usage::{Cached, Command};
-use protocol::{Name, windows};
+use protocol::{Name, TenantId, windows};
 use web::app::App;
 use web::auth::{Caller, SCAN};
 use web::boxed;
@@ -22,8 +22,8 @@ use web::openapi::ProblemResponse;
 use web::operations::{Guards, Operations, handler};
 use web::replies::IdempotentRequest;
 
-use crate::anonymizer::Anonymizer;
-
+pub use crate::anonymizer::classify;
+use crate::anonymizer::{Anonymizer, label_scanned};
 use crate::scan::TIME_MAX;
 use crate::scan::screening::not_anonymized;
 
@@ -128,6 +128,14 @@ pub async fn names_model(
         return Err(Problem::new(Code::PlanLimit).detail(detail));
     }
     Ok(Some(model))
+}
+
+/// A text for a log: all types that need no model are replaced by labels, without a charge.
+#[boxed]
+pub async fn for_log(app: &App, tenant: TenantId, text: String) -> Result<String, Problem> {
+    let labelled = label_scanned(tenant, app.pepper()?, vec![text]).await;
+    let labelled = labelled.map_err(|error| not_anonymized(&error, Outcome::NotApplied))?;
+    Ok(labelled.into_iter().map(|one| one.text).collect())
 }
 
 impl Anonymize {

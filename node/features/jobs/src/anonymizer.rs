@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use actors::indexes::Encoders;
-use api::anonymize::{AnonymizeOptions, AnonymizedText};
+use api::anonymize::{AnonymizeOptions, AnonymizedText, Sensitivity};
 use base::grant::Grant;
 use base::pepper::Pepper;
 use base::shares::{Pool, compute, share_of_cores};
@@ -116,4 +116,10 @@ pub(crate) async fn label_scanned(
         work()
     };
     compute(bytes, work).await.map_err(|_| AnonymizeError::Panicked)
+}
+
+/// The class of a short text, by the types that need no model.
+#[must_use]
+pub fn classify(text: &str) -> Sensitivity {
+    replace::class_of(text, &find_all(text))
 }

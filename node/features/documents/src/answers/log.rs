@@ -38,6 +38,7 @@ pub struct Question {
     /// The id of the answer. It begins with the second of `asked_at`.
     pub id: RecordKey,
     pub asked_at: Time,
+    /// Anonymized, except for the names of persons.
     pub text: String,
     pub user: Option<UserId>,
     pub conversation: Option<RecordKey>,
@@ -76,10 +77,12 @@ pub(super) async fn add(draft: &Draft, answer: &CitedAnswer) -> Result<(), Probl
     if !draft.keeps_log || !has_room || app.check_protocol(ProtocolRange::FEED).is_err() {
         return Ok(());
     }
+    let text = jobs::anonymize::for_log(app, tenant, draft.question.clone()).await?;
     let question = Question {
         id: RecordKey::of_id(draft.id),
         asked_at: draft.asked_at,
-        text: draft.question.clone(),
+        // A label can be longer than its value, and an import refuses a longer question.
+        text: text.chars().take(QUESTION_CHARS_MAX).collect(),
         user: viewpoint.user_id(),
         conversation: draft.conversation.clone(),
         answered_by: answer.answered_by.clone(),

@@ -28,7 +28,7 @@ impl Replacer {
 
     /// `found` has the entities of all types, in any order.
     pub(super) fn replace(&mut self, text: &str, mut found: Vec<Found>) -> AnonymizedText {
-        let classification = found.iter().map(|one| sensitivity(one.kind)).max();
+        let classification = class_of(text, &found);
         let wanted = &self.options.entities;
         found.retain(|one| wanted.is_empty() || wanted.contains(one.kind.name()));
         let mut entities = Vec::with_capacity(found.len());
@@ -42,7 +42,7 @@ impl Replacer {
             let replacement = self.replacement(kind, value);
             entities.push(ReplacedEntity { kind: kind.name().to_owned(), start, end, replacement });
         }
-        AnonymizedText::new(text, classification.unwrap_or_default(), entities)
+        AnonymizedText::new(text, classification, entities)
     }
 
     fn replacement(&mut self, kind: Kind, value: &str) -> String {
@@ -59,6 +59,15 @@ impl Replacer {
             }
         }
     }
+}
+
+/// The class of the most sensitive entity. Without any, a text that calls itself confidential is internal.
+pub(super) fn class_of(text: &str, found: &[Found]) -> Sensitivity {
+    found.iter().map(|one| sensitivity(one.kind)).max().unwrap_or_else(|| {
+        let mut words = text.split(|character: char| !character.is_alphabetic());
+        let is_marked = words.any(|word| word.eq_ignore_ascii_case("confidential"));
+        if is_marked { Sensitivity::Internal } else { Sensitivity::Public }
+    })
 }
 
 fn sensitivity(kind: Kind) -> Sensitivity {
