@@ -12,3 +12,4 @@ mod redlining;
 mod sentineldf;
 mod smartcompute;
 mod twins;
+mod warnings;

@@ -256,11 +256,12 @@ fn failure(error: &ExtractError) -> Vec<Value> {
 
 fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
     let source = &page.source;
-    let nodes = page.nodes.as_deref().unwrap_or_default();
+    let warning = placeholder_warning(page);
+    let nodes = Vec::from_iter(page.nodes.iter().flatten().chain(&warning));
     let metadata = json!({
         "url": source.url, "finalUrl": source.final_url, "status": 200, "contentType": source.content_type,
         "fetchTimestamp": began_ms, "durationMs": base::clock::now().0.saturating_sub(began_ms),
-        "fromCache": source.not_modified, "rendered": source.rendered, "title": page.title,
+        "fromCache": source.not_modified, "rendered": source.rendered, "title": page.title, "unread": page.unread,
     });
     let confidence = json!({"overallConfidence": page.confidence});
     let provenance = json!({
@@ -271,9 +272,16 @@ fn events(page: &Extraction, began_ms: u64) -> Vec<Value> {
         "tokens": page.tokens,
     });
     let mut events = vec![event("metadata", &metadata), event("confidence", &confidence)];
-    events.extend(nodes.iter().enumerate().map(node));
+    events.extend(nodes.into_iter().enumerate().map(node));
     events.extend([event("provenance", &provenance), event("done", &done)]);
     events
+}
+
+/// Clients print only the nodes, so without this one a placeholder would pass for the page.
+fn placeholder_warning(page: &Extraction) -> Option<ContentNode> {
+    let scripts = page.unread.iter().find(|unread| unread.part == "scripts")?;
+    let text = format!("[This page was not read in full: {}]", scripts.reason);
+    Some(ContentNode { kind: "paragraph".to_owned(), level: None, text })
 }
 
 fn node((order, ContentNode { kind, level, text }): (usize, &ContentNode)) -> Value {

@@ -190,7 +190,8 @@ async fn rag(app: App, caller: Caller<DOCUMENTS_READ>, body: Json<Rag>) -> HttpR
                 "url": urls.get(&it.document_id)})
         };
         let citations: Value = answer.citations.iter().map(cite).collect();
-        let body = json!({"answer": answer.with_warning(), "citations": citations, "summaries": summaries, "_cached": false});
+        let body = json!({"answer": answer.with_warning(), "citations": citations, "summaries": summaries,
+            "_cached": false, "withheld": answer.withheld, "notice": answer.notice, "unsupported": answer.unsupported});
         Ok(admitted.respond(StatusCode::OK, &body))
     };
     once.respond(compute).await

@@ -188,7 +188,7 @@ fn finding(Analysis { kind, assessment, .. }: &Analysis) -> Value {
     let names: Vec<_> = reasons.map(|indicator| &indicator.name).collect();
     json!({
         format!("{kind}_detected"): score >= FINDING, format!("{kind}_score"): score, "indicators": names,
-        "analysis_type": format!("{kind}_detection"), "verdict": assessment.verdict,
+        "analysis_type": format!("{kind}_detection"), "verdict": assessment.verdict, "ignored": assessment.ignored,
     })
 }
 

@@ -331,7 +331,7 @@ fn pages(records: &[Record]) -> Value {
         Some(page) => json!({
             "url": record.doc_id, "status": "success", "title": page.title, "content": page.content,
             "links": page.links.iter().map(|link| link.url.as_str()).collect::<Value>(),
-            "tokenCount": page.tokens.extracted, "rawTokenCount": page.tokens.original,
+            "tokenCount": page.tokens.extracted, "rawTokenCount": page.tokens.original, "unread": page.unread,
         }),
         None => {
             let status = if crawl_status::is_blocked(record) { "robots_blocked" } else { "error" };
