@@ -22,8 +22,10 @@ async fn a_comparison_names_the_payments_whose_events_are_missing() {
         shop.stripe.account().objects.close_dispute(&dispute, "lost");
         pay(shop, home, 700).await?;
         let late_events = shop.take_events();
-        for _ in 0..LATER_PAYMENTS {
-            pay(shop, home, 50).await?;
+        // A tenant begins at most 60 payments in an hour.
+        let payers = [home, &shop.tenant("enterprise").await?];
+        for number in 0..LATER_PAYMENTS {
+            pay(shop, payers[number % 2], 50).await?;
             for event in shop.take_events() {
                 shop.deliver(&event).await?;
             }
