@@ -8,7 +8,7 @@ use crate::documents::scope::Scope;
 use crate::failure::Failure;
 use crate::output::Output;
 
-/// Most characters of a passage on a terminal, so that ten hits fit about one screen.
+/// Most characters of a passage on a terminal, where ten whole ones fill several screens.
 const EXCERPT_CHARS: usize = 100;
 /// Characters of an excerpt before the first matching word.
 const LEAD_CHARS: usize = 25;
