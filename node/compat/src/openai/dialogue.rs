@@ -6,7 +6,7 @@ use actors::texts::words;
 use api::search::{Citation, CitedAnswer, ConversationTurn, SearchNotice, WithheldSource};
 use axum::body::Body;
 use axum::http::StatusCode;
-use documents::answers::{Ask, Draft, PASSAGES_DEFAULT};
+use documents::answers::{Ask, PASSAGES_DEFAULT};
 use documents::search::{QUESTION_CHARS_MAX, Search};
 use protocol::documents::search::Scope;
 use serde::Serialize;
@@ -107,7 +107,7 @@ impl Dialogue {
             let earlier = self.earlier_turns();
             let (written, draft) =
                 ask.retrieve_after(earlier, &app, &caller, grant, digests).await?;
-            let answer = finish(draft).await;
+            let answer = draft.finish(|_| {}).await;
             let reply = shape(self.answered(answer, prompt_words, &public_url));
             if !self.is_streamed {
                 return Ok(written.respond(StatusCode::OK, &reply));
@@ -192,19 +192,4 @@ impl Dialogue {
             },
         }
     }
-}
-
-/// The answer without the titles that a scan marks, because clients pass its text on to their own models.
-async fn finish(draft: Draft) -> CitedAnswer {
-    let mut untitled = Vec::new();
-    for hit in &draft.found.hits {
-        if hit.quotable_title().is_none() {
-            untitled.push(hit.document_id.clone());
-        }
-    }
-    let mut answer = Box::pin(draft.finish(|_| {})).await;
-    for citation in answer.citations.iter_mut().filter(|it| untitled.contains(&it.document_id)) {
-        citation.title = None;
-    }
-    answer
 }

@@ -123,8 +123,7 @@ impl Hit {
         Source { title: self.quotable_title().unwrap_or_default(), outline: &self.outline, text }
     }
 
-    /// The title, unless a scan marks it.
-    pub fn quotable_title(&self) -> Option<&str> {
+    pub(crate) fn quotable_title(&self) -> Option<&str> {
         self.title.as_deref().filter(|_| !self.withholding.as_ref().is_some_and(|it| it.has_title))
     }
 
