@@ -103,6 +103,8 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
     // Only an empty tenant takes an import.
     let imported = [crate::portability::dataset("imported")];
     crate::portability::import(cluster, &cluster.tenant()?.id, 1, &imported, &[]).await?.ok(200)?;
+    // Its count is stored some seconds later.
+    send(cluster, "POST /v1/scan", json!({"docs": [{"id": "a", "content": ATTACK}]})).await?;
     // The verdicts of many passages are a blob.
     let long = format!("{}\n\n", "The parties meet in spring. ".repeat(5)).repeat(40);
     send(cluster, "POST /v1/documents", json!({"text": long})).await?;
@@ -205,6 +207,12 @@ async fn fill(cluster: &Cluster, site: &Site) -> Result<Ids> {
         send(cluster, "POST /sentineldf/scan", json!({"docs": [{"content": question}]})).await?;
     ids.insert("report", text(&scan["summary"], "batch_id")?);
     fill_pipelines(cluster, &mut ids).await?;
+    eventually("the count of quarantined documents", WITHIN, async || {
+        let usage = send(cluster, "GET /v1/usage/me", json!(null)).await?;
+        ensure!(usage["quarantined_documents"].as_u64() > Some(0), "{usage}");
+        Ok(())
+    })
+    .await?;
     fill_money(cluster, &mut ids).await?;
     Ok(ids)
 }
