@@ -17,8 +17,8 @@ async fn a_callback_that_gets_410_is_not_sent_again() -> Result<()> {
         let client = cluster.clients()?;
         submit(&client, &job(&format!("http://{address}/callback"))).await?;
         eventually("the dead letter", WITHIN, async || {
-            let outbox: Value = client.json(Call::get("/v1/outbox?status=dead")).await?.body;
-            same("attempts", &outbox["data"][0]["attempts"], &json!(1))
+            let dead = client.outbox("dead", None).await?.body.data;
+            same("attempts", dead.first().map(|message| message.attempts), Some(1))
         })
         .await
     })
