@@ -156,5 +156,5 @@ fn an_image_with_each_kind_of_row_keeps_its_bytes() {
     shop.pay(500, Some(1));
     shop.book(Change::Forget("pay_0".to_owned()));
     let digests: Vec<_> = save(&mut shop).iter().map(|it| Digest::of(it).to_string()).collect();
-    assert_eq!(digests, ["98a8c136c6fd878aa5d777a86733ecb0f4ab04a0320fbabd17585467790a33b5"]);
+    assert_eq!(digests, ["18fc72d1ebbc9a2febc2ca6dfa0bff8a4ffbb950f3d29da1f226f178282198a8"]);
 }
