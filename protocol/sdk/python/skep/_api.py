@@ -65,7 +65,7 @@ from .types import (
     ConfirmPasswordReset,
     Consumer,
     ConversationTurn,
-    Correction,
+    CorrectBooks,
     CreateAccessToken,
     CreateAnalysis,
     CreateDocument,
@@ -140,7 +140,9 @@ from .types import (
     Handover,
     Health,
     IdentityProvider,
+    ImportedKey,
     ImportedPart,
+    ImportKey,
     Incident,
     IncidentsListQuery,
     IndexStatus,
@@ -626,7 +628,7 @@ class BooksApi(Resource):
         /,
         *,
         idempotency_key: str | None = None,
-        **body: Unpack[Correction],
+        **body: Unpack[CorrectBooks],
     ) -> BillingAccount:
         """Void or credit an invoice, book a payment by hand, or refund one. The default amount is
         all that is left.
@@ -3065,6 +3067,25 @@ class TenantsApi(Resource):
         """Close the running period now. Tiers and limits go on until the month ends."""
         call = Call("POST", f"/v1/tenants/{segment(id)}/invoices", key=idempotency_key or new_key())
         return self._client.json(Invoice, call)
+
+    def import_key(
+        self,
+        id: str,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        **body: Unpack[ImportKey],
+    ) -> ImportedKey:
+        """Import an API key of another system. A key that was imported before stays as it is, also
+        if it was revoked.
+        """
+        call = Call(
+            "POST",
+            f"/v1/tenants/{segment(id)}/keys",
+            body=given(body),
+            key=idempotency_key or new_key(),
+        )
+        return self._client.json(ImportedKey, call)
 
     def meter_export_delete(
         self,

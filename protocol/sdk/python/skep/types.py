@@ -42,6 +42,8 @@ IncidentStatus = Literal["open", "acknowledged", "expected", "closed"]
 #: The type of an incident.
 IncidentType = Literal["threat", "anomaly", "silence"]
 JobStatus = Literal["queued", "running", "paused", "completed", "failed", "cancelled"]
+#: The effect of an import. A key that was imported before is `unchanged`, or stays `revoked`.
+KeyImportStatus = Literal["created", "unchanged", "revoked"]
 #: A rotation is completed when every node and the backup location have the new keys.
 KeyRotationStatus = Literal["running", "completed"]
 LimitName = Literal[
@@ -1127,16 +1129,24 @@ class ConversationTurn:
     question: str
 
 
-class Correction(TypedDict):
-    amount_minor: NotRequired[int]
+class CorrectBooks(TypedDict):
+    amount_minor: NotRequired[int | None]
     """In cents"""
-    invoice: NotRequired[str]
+    invoice: NotRequired[str | None]
     """Its id or its number"""
-    payment: NotRequired[str]
+    payment: NotRequired[str | None]
     """For a refund"""
     reason: str
     """The customer sees it"""
     type: Literal["void", "credit", "payment", "refund"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Correction:
+    """A word that no document has, and the similar one that was searched for it."""
+
+    searched: str
+    typed: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2252,6 +2262,29 @@ class IgnoredInBatch:
     reason: str
 
 
+class ImportKey(TypedDict):
+    api_key: NotRequired[str | None]
+    """The key as its clients send it"""
+    expires_at: NotRequired[datetime | str | None]
+    ip_allow: NotRequired[Sequence[str] | None]
+    """Addresses and ranges from which requests are allowed; empty: all"""
+    name: str
+    overrides: NotRequired[KeyLimitOverrides | None]
+    scopes: NotRequired[Sequence[Literal["scan", "jobs:read", "jobs:write", "keys:read", "keys:write", "usage:read", "audit:read", "documents:read", "documents:write"]] | None]
+    """Rights of the key; without them it has those of the caller"""
+    sha256: NotRequired[str | None]
+    """The SHA-256 of the key in hex, in place of `api_key`"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ImportedKey:
+    """Response of `POST /v1/tenants/{id}/keys`."""
+
+    key_id: int | None = None
+    """`null` for a revoked key."""
+    status: KeyImportStatus
+
+
 @dataclass(frozen=True, kw_only=True)
 class ImportedPart:
     """The response to one part of an export."""
@@ -2422,6 +2455,7 @@ class Invoice:
     tax_percent: float | None = None
     total: Money
     """The lines and the tax, less `credit_minor`. It never changes."""
+    unit_prices: list[UnitPrice] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2433,7 +2467,6 @@ class InvoiceLine:
     """A meter, `allowance`, or `base` for the base fee, whose quantity is days."""
     quantity: int
     """It counts the included units too."""
-    unit_prices: list[UnitPrice] | None = None
 
 
 class InvoicesUpcomingQuery(TypedDict, total=False):
@@ -4195,7 +4228,9 @@ class QuarantinedDocument:
 class Question(TypedDict):
     collection: NotRequired[str | None]
     conversation_id: NotRequired[str | None]
-    """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
+    """A name of your choice. Questions with the same one share their context. Needs
+    `documents:write`
+    """
     document_ids: NotRequired[Sequence[str] | None]
     """Only these documents"""
     filter: NotRequired[Mapping[str, Any] | None]
@@ -4213,7 +4248,9 @@ class Question(TypedDict):
 class QuestionFields(TypedDict):
     collection: NotRequired[str | None]
     conversation_id: NotRequired[str | None]
-    """A name of your choice. Questions with the same one share their context. Needs `jobs:write`"""
+    """A name of your choice. Questions with the same one share their context. Needs
+    `documents:write`
+    """
     document_ids: NotRequired[Sequence[str] | None]
     """Only these documents"""
     filter: NotRequired[Mapping[str, Any] | None]
@@ -5619,6 +5656,7 @@ class UnitPrice:
 
     average: bool
     """The units were priced under an earlier plan, or capped by a budget."""
+    meter: str
     quantity: int
     unit_micros: int
     """For the base fee, that of a whole month."""

@@ -57,7 +57,7 @@ import type {
   ConfirmPasswordReset,
   Consumer,
   ConversationTurn,
-  Correction,
+  CorrectBooks,
   CreateAccessToken,
   CreateAnalysis,
   CreateDocument,
@@ -132,6 +132,8 @@ import type {
   Handover,
   Health,
   IdentityProvider,
+  ImportKey,
+  ImportedKey,
   ImportedPart,
   Incident,
   IncidentsListQuery,
@@ -536,7 +538,7 @@ export class BooksApi extends Resource {
    * Void or credit an invoice, book a payment by hand, or refund one. The default amount is all
    * that is left.
    */
-  correct(id: string, body: Correction, options?: CallOptions): Promise<BillingAccount> {
+  correct(id: string, body: CorrectBooks, options?: CallOptions): Promise<BillingAccount> {
     return this.client.json({
       method: 'POST',
       path: path`/v1/books/customers/${id}/corrections`,
@@ -2399,6 +2401,14 @@ export class TenantsApi extends Resource {
   /** Close the running period now. Tiers and limits go on until the month ends. */
   invoicesClose(id: string, options?: CallOptions): Promise<Invoice> {
     return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/invoices`, options });
+  }
+
+  /**
+   * Import an API key of another system. A key that was imported before stays as it is, also if it
+   * was revoked.
+   */
+  importKey(id: string, body: ImportKey, options?: CallOptions): Promise<ImportedKey> {
+    return this.client.json({ method: 'POST', path: path`/v1/tenants/${id}/keys`, body, options });
   }
 
   /** End the export. Units that are not sent yet stay unsent. */

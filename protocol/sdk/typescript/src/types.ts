@@ -988,7 +988,7 @@ export interface ConversationTurn {
   question: string;
 }
 
-export interface Correction {
+export interface CorrectBooks {
   /** In cents */
   amount_minor?: number;
   /** Its id or its number */
@@ -998,6 +998,12 @@ export interface Correction {
   /** The customer sees it */
   reason: string;
   type: 'void' | 'credit' | 'payment' | 'refund';
+}
+
+/** A word that no document has, and the similar one that was searched for it. */
+export interface Correction {
+  searched: string;
+  typed: string;
 }
 
 /** Number of documents by status. */
@@ -2155,6 +2161,27 @@ export interface IgnoredInBatch {
   reason: string;
 }
 
+export interface ImportKey {
+  /** The key as its clients send it */
+  api_key?: string;
+  expires_at?: Date | string;
+  /** Addresses and ranges from which requests are allowed; empty: all */
+  ip_allow?: string[];
+  name: string;
+  overrides?: KeyLimitOverrides;
+  /** Rights of the key; without them it has those of the caller */
+  scopes?: ('scan' | 'jobs:read' | 'jobs:write' | 'keys:read' | 'keys:write' | 'usage:read' | 'audit:read' | 'documents:read' | 'documents:write')[];
+  /** The SHA-256 of the key in hex, in place of `api_key` */
+  sha256?: string;
+}
+
+/** Response of `POST /v1/tenants/{id}/keys`. */
+export interface ImportedKey {
+  /** `null` for a revoked key. */
+  key_id?: number | null;
+  status: KeyImportStatus;
+}
+
 /** The response to one part of an export. */
 export interface ImportedPart {
   /** The bytes that this part stores. */
@@ -2323,6 +2350,7 @@ export interface Invoice {
   tax_percent?: number;
   /** The lines and the tax, less `credit_minor`. It never changes. */
   total: Money;
+  unit_prices?: UnitPrice[];
 }
 
 /** A line of an invoice. */
@@ -2332,7 +2360,6 @@ export interface InvoiceLine {
   meter: string;
   /** It counts the included units too. */
   quantity: number;
-  unit_prices?: UnitPrice[];
 }
 
 export interface InvoicesUpcomingQuery {
@@ -2504,6 +2531,9 @@ export interface KeyDeleted {
   deleted: boolean;
   key_id: number;
 }
+
+/** The effect of an import. A key that was imported before is `unchanged`, or stays `revoked`. */
+export type KeyImportStatus = 'created' | 'unchanged' | 'revoked';
 
 export interface KeyLimitOverrides {
   /** Cents per calendar month */
@@ -3972,7 +4002,9 @@ export interface QuarantinedDocument {
 
 export interface Question {
   collection?: string;
-  /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
+  /**
+   * A name of your choice. Questions with the same one share their context. Needs `documents:write`
+   */
   conversation_id?: string;
   /** Only these documents */
   document_ids?: string[];
@@ -3991,7 +4023,9 @@ export interface Question {
 
 export interface QuestionFields {
   collection?: string;
-  /** A name of your choice. Questions with the same one share their context. Needs `jobs:write` */
+  /**
+   * A name of your choice. Questions with the same one share their context. Needs `documents:write`
+   */
   conversation_id?: string;
   /** Only these documents */
   document_ids?: string[];
@@ -5358,6 +5392,7 @@ export interface TrustedKey {
 export interface UnitPrice {
   /** The units were priced under an earlier plan, or capped by a budget. */
   average: boolean;
+  meter: string;
   quantity: number;
   /** For the base fee, that of a whole month. */
   unit_micros: number;
