@@ -131,6 +131,6 @@ fn request(Operation { method, path, .. }: &Operation, line: &str) -> Result<Req
             let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
             request.json(message.to_string())
         }
-        _ => request.json(body.to_owned()),
+        _ => request.json(body),
     })
 }
