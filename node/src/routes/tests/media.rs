@@ -51,10 +51,12 @@ fn media_types(code: &str) -> BTreeSet<String> {
     found
 }
 
-/// The media types of the operations in a file, or else in the nearest parent module that has some.
+/// The media types of the operations in a file, or else in the nearest parent module that has some, or else in its
+/// importers.
 fn declared(document: &Value, file: &Path) -> BTreeSet<String> {
     let mut modules = file.ancestors().map(|path| code(&path.with_extension("rs")));
-    let code = modules.find(|code| code.contains("operation_id")).unwrap_or_default();
+    let code =
+        modules.find(|code| code.contains("operation_id")).unwrap_or_else(|| importers(file));
     let mut declared = BTreeSet::new();
     for operation in operations(document).into_values() {
         if !code.contains(&operation["operationId"].to_string()) {
@@ -68,6 +70,16 @@ fn declared(document: &Value, file: &Path) -> BTreeSet<String> {
         }
     }
     declared
+}
+
+/// The code of the siblings that import a file.
+fn importers(file: &Path) -> String {
+    let import = format!("use super::{}::", file.file_stem().unwrap().display());
+    sources(file.parent().unwrap())
+        .iter()
+        .map(|it| code(it))
+        .filter(|it| it.contains(&import))
+        .collect()
 }
 
 /// The text of a file without its tests; nothing if there is no such file.

@@ -38,10 +38,13 @@ request_schemas!(Import = "ImportKey");
 impl FromShape for Import {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let plain = object.optional("api_key", |text| {
-            text.about("The key as its clients send it").parsed(OldKey::of_text)
+            text.about("The key as its clients send it")
+                .example("key_of_the_old_system")
+                .parsed(OldKey::of_text)
         });
         let hashed = object.optional("sha256", |hash| {
             hash.about("The SHA-256 of the key in hex, in place of `api_key`")
+                .example("0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
                 .parsed(OldKey::of_hash)
         });
         Some(Self { old: plain.xor(hashed), settings: Create::from_shape(object)? })
