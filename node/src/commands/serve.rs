@@ -345,6 +345,8 @@ async fn serve_until_stopped(node: boot::Node, data: &Path) -> Result<End, Failu
         () = system.failed() => Err(Failure::failed("the actors of a shard keep failing")),
         () = transport.ended() => Err(Failure::failed("the actors' transport ended")),
     };
+    // Also after a failure, whose message must not be followed by errors of actors that end with the process.
+    node.host.begin_shutdown();
     let deadline = Instant::now() + limits.drain_time + BESIDE_REQUESTS;
     match &outcome {
         Ok(End::Removed) => info!("stopping: removed from the cluster"),
