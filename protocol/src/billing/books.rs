@@ -66,7 +66,7 @@ pub enum Change {
         announced: u64,
         saved: Option<u64>,
     },
-    /// Nothing is to be done for the customer until then, unless it changes.
+    /// The collector leaves the customer until then, unless it changes.
     Rest {
         until: Option<Time>,
     },

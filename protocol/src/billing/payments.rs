@@ -57,7 +57,7 @@ pub enum Status {
     Processing,
 }
 
-/// Who has begun a payment.
+/// The origin of a payment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Source {

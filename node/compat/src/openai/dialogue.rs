@@ -27,7 +27,7 @@ use crate::messages::{Message, Role};
 /// Earlier turns that give a question its context.
 const TURNS_MAX: usize = 10;
 
-/// What both kinds of request ask.
+/// The question of a chat completion or a response.
 #[derive(Debug)]
 pub(super) struct Dialogue {
     pub(super) model: String,
@@ -37,7 +37,7 @@ pub(super) struct Dialogue {
     pub(super) is_streamed: bool,
 }
 
-/// What both kinds of reply tell.
+/// The answer in a chat completion or a response.
 #[derive(Debug)]
 pub(super) struct Answered {
     pub(super) id: String,

@@ -1,4 +1,4 @@
-//! What a customer and its bank do in a month. Each has its own dice, so the order of the requests changes nothing.
+//! The monthly acts of a customer and its bank. Each has its own dice, so the order of the requests changes nothing.
 
 use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;

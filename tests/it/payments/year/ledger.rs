@@ -1,4 +1,4 @@
-//! What a customer should owe and pay, by the rules of the manual. It reads nothing from skep.
+//! The expected debts and payments of a customer, by the rules of the manual. It reads nothing from skep.
 
 use std::collections::BTreeMap;
 
