@@ -23,6 +23,9 @@ use crate::task_lines::ResultSource;
 use crate::texts::Texts;
 
 mod pace;
+mod quarantined;
+
+pub use quarantined::QuarantineCounts;
 
 use pace::{Expected, SlotActivity, Waiting};
 
@@ -123,6 +126,8 @@ impl Slot {
 /// The slots of this node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Slots {
+    /// Callers count here, because a cached verdict passes no slot.
+    pub quarantined: QuarantineCounts,
     slots: Arc<Vec<Slot>>,
     /// Takes the short batches that would wait behind a long one.
     express: Arc<Slot>,
@@ -160,6 +165,7 @@ impl Slots {
             Pool::new("batches", BATCHES_MAX * slots.len(), TENANT_BATCHES_MAX * slots.len());
         let slots = Arc::new(slots);
         Ok(Self {
+            quarantined: QuarantineCounts::default(),
             slots,
             express,
             places,

@@ -19,6 +19,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use self::results::TaskReport;
 use crate::cache::{CacheScope, ModelCacheKeys, ResultCache, ScopedCacheKeys, ScoredText};
 use crate::indexes::Encoders;
 use crate::jobs::eager::LocalWorker;
@@ -266,8 +267,8 @@ impl Worker {
     async fn run(&self, task: Assignment) {
         let Some(group) = self.inner.router.group_of(task.tenant) else { return };
         let Assignment { tenant, job, task: number, attempt, .. } = task;
-        let request = match self.make(task).await {
-            Ok(request) => request,
+        let report = match self.make(task).await {
+            Ok(report) => report,
             Err(TaskError::Unwanted) => {
                 info!(%job, task = number, attempt, "task cancelled by its owner");
                 return;
@@ -277,15 +278,16 @@ impl Worker {
             Err(TaskError::Failed(error)) => {
                 warn!(%job, task = number, attempt, error, "task not run");
                 let cause = FailureCause::new(FailureCode::TaskFailed, &error);
-                OwnerRequest::FailTask { tenant, job, task: number, attempt, cause }
+                let request = OwnerRequest::FailTask { tenant, job, task: number, attempt, cause };
+                TaskReport { request, quarantined: 0 }
             }
         };
         self.change(task, |held| held.is_finished = true);
-        self.offer(group, task, request).await;
+        self.offer(group, task, report).await;
     }
 
     /// Runs a task, and returns the request that reports its result.
-    async fn make(&self, task: Assignment) -> Result<OwnerRequest, TaskError> {
+    async fn make(&self, task: Assignment) -> Result<TaskReport, TaskError> {
         // The semaphore is never closed. Tasks that wait here hold no documents in memory. The extractor has limits of
         // its own, and a slow site must not keep the slots idle.
         let turns = u32::from(!task.work.kind.fetches());
@@ -307,7 +309,8 @@ impl Worker {
             ticks.tick().await;
             ticks.tick().await;
         }
-        self.completion(task, output).await
+        let quarantined = results::quarantined(task, &output.lines);
+        Ok(TaskReport { request: self.completion(task, output).await?, quarantined })
     }
 
     /// Returns one result per text, from the result cache or from the slots.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::grant::Grant;
 use base::metrics::metrics;
 use protocol::GroupId;
-use protocol::jobs::{Assignment, Command, TaskResult, TaskSpec};
+use protocol::jobs::{Assignment, Command, JobType, TaskResult, TaskSpec};
 use protocol::peer::{BlobProposal, OwnerRequest, OwnerResponse};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -17,6 +17,13 @@ use crate::owner_request::OwnerError;
 /// Time for which a result is offered to an owner that does not answer.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 const OFFER_PAUSE: Duration = Duration::from_millis(200);
+
+/// The outcome of a task, for its owner.
+pub(super) struct TaskReport {
+    pub(super) request: OwnerRequest,
+    /// These documents count once the owner has committed the result.
+    pub(super) quarantined: u64,
+}
 
 impl Worker {
     /// The request that completes a task. It has a small result itself; a larger one is stored first.
@@ -55,7 +62,8 @@ impl Worker {
     }
 
     /// Offers the outcome of a task to its owner until the owner accepts or refuses it.
-    pub(super) async fn offer(&self, group: GroupId, task: Assignment, request: OwnerRequest) {
+    pub(super) async fn offer(&self, group: GroupId, task: Assignment, report: TaskReport) {
+        let TaskReport { request, quarantined } = report;
         let Assignment { job, task: number, attempt, .. } = task;
         let deadline = Instant::now() + OFFER_TIMEOUT;
         while Instant::now() < deadline {
@@ -64,7 +72,10 @@ impl Worker {
                     let outcome = if applied.outcome.is_ok() { "committed" } else { "refused" };
                     metrics().task_results.with_label_values(&[outcome]).inc();
                     match applied.outcome {
-                        Ok(_) => debug!(%job, task = number, attempt, "result committed"),
+                        Ok(_) => {
+                            self.inner.slots.quarantined.add(task.tenant, quarantined);
+                            debug!(%job, task = number, attempt, "result committed");
+                        }
                         Err(refusal) => {
                             info!(%job, task = number, attempt, %refusal, "result refused")
                         }
@@ -82,4 +93,12 @@ impl Worker {
         }
         warn!(%job, task = number, "no owner took the result in time");
     }
+}
+
+/// The quarantined documents among the results of a task. No text imitates the field, because its quotes are escaped.
+pub(super) fn quarantined(task: Assignment, lines: &[u8]) -> u64 {
+    if task.work.kind != JobType::Scan {
+        return 0;
+    }
+    std::str::from_utf8(lines).unwrap_or_default().matches(r#""quarantine":true"#).count() as u64
 }

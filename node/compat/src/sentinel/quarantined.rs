@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use jobs::scan::QuarantineCounts;
 use protocol::records::{Collection, RecordKey, Transaction};
 use protocol::time::Month;
 use protocol::usage::{Period, Report};
@@ -47,17 +46,16 @@ pub(super) async fn of(app: &App, tenant: TenantId, report: &Report) -> Result<u
 
 /// Stores the counts of this node.
 pub(crate) async fn run(app: App) {
-    let Ok(pending) = app.feature::<QuarantineCounts>() else { return };
     loop {
         tokio::time::sleep(STORE_INTERVAL).await;
-        let counts = futures::stream::iter(pending.take());
-        let add = |(tenant, documents)| store(&app, pending, tenant, documents);
+        let counts = futures::stream::iter(app.system.slots.quarantined.take());
+        let add = |(tenant, documents)| store(&app, tenant, documents);
         counts.for_each_concurrent(TENANTS_AT_ONCE, add).await;
     }
 }
 
-async fn store(app: &App, pending: &QuarantineCounts, tenant: TenantId, documents: u64) {
-    let postpone = || pending.add(tenant, documents);
+async fn store(app: &App, tenant: TenantId, documents: u64) {
+    let postpone = || app.system.slots.quarantined.add(tenant, documents);
     let proposed = match addition(app, tenant, documents).await {
         Ok(transaction) => app.propose_transaction(tenant, transaction).await,
         Err(problem) if problem.code().meaning().retryable => return postpone(),

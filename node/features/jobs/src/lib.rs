@@ -38,7 +38,6 @@ pub fn declaration() -> Declaration {
         .state(|start| {
             start.keep(uploads::Uploads::start(start.config, start.data));
             start.keep(TaskTotals::default());
-            start.keep(scan::QuarantineCounts::default());
             start.keep(Reports::default());
             Ok(())
         })

@@ -24,7 +24,6 @@ use web::served::PlacementReasons;
 mod bodies;
 mod depth;
 mod options;
-mod quarantined;
 mod scoring;
 pub mod screening;
 #[cfg(test)]
@@ -33,7 +32,6 @@ mod tests;
 pub use bodies::{Analyze, Scan};
 pub(crate) use depth::Depth;
 pub(crate) use options::ScanOptions;
-pub use quarantined::QuarantineCounts;
 use scoring::{Group, Scores, Shown, admit_and_scan};
 
 /// The nodes that scored the documents, in order of id.

@@ -22,8 +22,8 @@ use web::error::{Code, Outcome, Problem};
 use web::idempotency::IdempotentWrite;
 use web::served::PlacementReasons;
 
+use super::TIME_MAX;
 use super::depth::{self, Depth};
-use super::{QuarantineCounts, TIME_MAX};
 
 /// Documents that an inference slot gets at a time.
 const CHUNK_DOCUMENTS: usize = 16;
@@ -123,7 +123,7 @@ async fn charge_and_score(
     let (results, nodes) = scored.map_err(|problem| problem.outcome(Outcome::Unknown))?;
     if written.replayed.is_none() {
         let quarantined = results.iter().filter(|result| result.rendered.verdict.quarantine);
-        app.feature::<QuarantineCounts>()?.add(caller.tenant, quarantined.count() as u64);
+        system.slots.quarantined.add(caller.tenant, quarantined.count() as u64);
     }
     Ok((written, Scores { results, nodes, model }))
 }

@@ -1,13 +1,13 @@
 //! The documents that scans on this node have quarantined, until a count of their tenant is stored.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use protocol::TenantId;
 
-/// Numbers of documents by tenant.
-#[derive(Debug, Default)]
-pub struct QuarantineCounts(Mutex<BTreeMap<TenantId, u64>>);
+/// Numbers of documents by tenant. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct QuarantineCounts(Arc<Mutex<BTreeMap<TenantId, u64>>>);
 
 impl QuarantineCounts {
     /// Counts more documents of a tenant.
