@@ -185,6 +185,18 @@ test('a new tenant’s name stays text everywhere, and its key works', async () 
   await theirs.context().close();
 });
 
+test('an imported key signs in', async () => {
+  const key = 'anno_pro_an-example-of-an-old-key';
+  await cluster.call('POST', `/v1/tenants/${cluster.tenant.id}/keys`, { name: 'imported', api_key: key });
+  const tab = await open(`${cluster.nodes[1].http}/console/`);
+  await tab.getByText('Use a key instead').click();
+  await tab.getByLabel('Key', { exact: true }).fill(key);
+  await tab.getByRole('button', { name: 'Sign in' }).click();
+  await goTo(tab, 'Playground');
+  tab.isClean();
+  await tab.context().close();
+});
+
 test('a revoked key is rejected', async () => {
   const tab = await open(linkOf(cluster.nodes[0], cluster.key, 'keys'));
   await tab.getByRole('button', { name: 'New key' }).click();

@@ -98,7 +98,7 @@ function Start({ offers, note, email, tenant, go }) {
     const password = form.get('password');
     // A password manager may put a key that it has stored into the first field for passwords.
     const key = form.get('key').trim() || (!form.get('email') && KEY_FORM.test(password) && password);
-    if (key && !KEY_FORM.test(key)) throw new Error('A key begins with sk_live_ or sk_admin_.');
+    if (key && !/^[!-~]{20,}$/u.test(key)) throw new Error(NOT_VALID);
     if (key) return signIn(key, form.has('keep')).catch(meaning(401, NOT_VALID));
     if (!form.get('email') || !password) throw new Error('Enter your mail address and your password.');
     const named = form.get('tenant') || form.get('named')?.trim() || (form.get('email') === email ? tenant : undefined);
