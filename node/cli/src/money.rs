@@ -55,7 +55,7 @@ pub(crate) fn print_rows(
         return Ok(output.items(items, columns)?);
     }
     let rows: Vec<_> = items.iter().map(|item| with_amounts(json!(item), columns)).collect();
-    Ok(output.items(&rows, columns)?)
+    Ok(output.list(&rows, columns)?)
 }
 
 /// Like [`print_rows`], for one item: a row for each field that is set. `buyer.name` is a field of `buyer`.
