@@ -276,18 +276,13 @@ fn quoted(cell: &str) -> Option<&str> {
 /// Every page, as its path from the root and its text.
 pub(crate) fn pages() -> Vec<(String, String)> {
     let mut paths: Vec<String> = OTHER_PAGES.into_iter().map(str::to_owned).collect();
-    for folder in ["node/docs", "node/docs/operate"] {
-        for name in names_in(&root().join(folder)) {
-            if name.ends_with(".md") {
-                paths.push(format!("{folder}/{name}"));
-            }
-        }
-    }
+    let manual = pages_below(&root().join("node/docs"));
+    paths.extend(manual.iter().map(|page| format!("node/docs/{page}")));
     paths.into_iter().map(|path| (path.clone(), read(&root().join(path)))).collect()
 }
 
 /// The text of all Rust files except this one.
 fn code() -> String {
-    let sources = sources().into_iter().filter(|(path, _)| path != "tests/it/docs.rs");
+    let sources = sources().into_iter().filter(|(path, _)| path != "tests/house/docs.rs");
     sources.map(|(_, text)| text).collect()
 }
