@@ -27,7 +27,8 @@ add() {
 
 deploy/package/program.sh "$binary" "$stage/$name" >&2
 deploy/package/sdks.sh "$stage/$name/sdk" >&2
-add node docs
+python3 node/docs/book.py copy "$stage/$name/docs"
+add deploy/package README.txt
 add protocol/sdk examples
 # The manual names these files.
 add . deploy/{audit,grafana,helm,kubernetes,pipelines,plans,systemd} deploy/prometheus/skep.rules.yaml

@@ -1,11 +1,13 @@
-"""A preprocessor of mdBook that makes the links of the repository work in the book.
+"""Makes the links of the manual work outside of the repository.
 
-mdBook takes only pages below its folder, and renames README.md without changing the links to it.
+Without arguments, this is a preprocessor of mdBook, which takes only pages below its folder.
+`book.py copy FOLDER` writes the same pages as Markdown, for the package.
 """
 
 import json
 import posixpath
 import re
+import shutil
 import sys
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,9 @@ OUTSIDE = {
     "Contributing": "CONTRIBUTING.md",
     "Security policy": "SECURITY.md",
 }
+# mdBook gives README.md this name, without changing the links to it.
+BOOK_INDEX = "index.md"
+FOLDER_INDEX = "README.md"
 # Code comes first, so that brackets in it are not taken for a link.
 CODE_OR_LINK = re.compile(
     r"(?s:```.*?```)|`[^`\n]*`|\[(?P<text>[^\[\]]*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)"
@@ -29,6 +34,9 @@ CODE_OR_LINK = re.compile(
 
 def main() -> None:
     if sys.argv[1:2] == ["supports"]:
+        return
+    if sys.argv[1:2] == ["copy"]:
+        copy(Path(sys.argv[2]))
         return
     _, book = json.load(sys.stdin.buffer)
     prepare(book["items"])
@@ -42,18 +50,29 @@ def prepare(items: list[Any]) -> None:
             chapter["content"] = (ROOT / page).read_text(encoding="utf-8")
         else:
             page = MANUAL + chapter["path"]
-        chapter["path"] = path_in_book(page)
+        chapter["path"] = new_path(page, BOOK_INDEX)
         chapter["source_path"] = chapter["path"]
-        chapter["content"] = with_book_links(page, chapter["content"])
+        chapter["content"] = with_new_links(page, chapter["content"], BOOK_INDEX)
         prepare(chapter["sub_items"])
 
 
-def path_in_book(path: str) -> str:
+def copy(folder: Path) -> None:
+    ignore = shutil.ignore_patterns("book.*", "SUMMARY.md", ".*", "__pycache__")
+    shutil.copytree(ROOT / MANUAL, folder, ignore=ignore)
+    inside = [MANUAL + path.relative_to(folder).as_posix() for path in folder.rglob("*.md")]
+    for page in [*inside, *OUTSIDE.values()]:
+        content = (ROOT / page).read_text(encoding="utf-8")
+        file = folder / new_path(page, FOLDER_INDEX)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(with_new_links(page, content, FOLDER_INDEX), encoding="utf-8")
+
+
+def new_path(path: str, index: str) -> str:
     inside = path.removeprefix(MANUAL) if path.startswith(MANUAL) else f"repository/{path}"
-    return inside.replace("README.md", "index.md")
+    return inside.replace(FOLDER_INDEX, index)
 
 
-def with_book_links(page: str, content: str) -> str:
+def with_new_links(page: str, content: str, index: str) -> str:
     def replace(found: re.Match[str]) -> str:
         if found["path"] is None:
             return found[0]
@@ -61,8 +80,9 @@ def with_book_links(page: str, content: str) -> str:
         target = posixpath.normpath(posixpath.join(posixpath.dirname(page), found["path"]))
         if not target.startswith(MANUAL) and target not in OUTSIDE.values():
             return f"{text} (`{target}` in the repository)"
-        folder = posixpath.dirname(path_in_book(page)) or "."
-        return f"[{text}]({posixpath.relpath(path_in_book(target), folder)}{found['anchor'] or ''})"
+        folder = posixpath.dirname(new_path(page, index)) or "."
+        link = posixpath.relpath(new_path(target, index), folder)
+        return f"[{text}]({link}{found['anchor'] or ''})"
 
     return CODE_OR_LINK.sub(replace, content)
 

@@ -51,6 +51,14 @@ class Package(Stage):
         others = ["docs/tutorial.md", "examples/**/*.py", "sdk/*.whl", "sdk/*.tgz", "deploy/systemd/skep.service"]
         self.assertEqual([name for name in licences + others if not any(self.installed.glob(name))], [])
 
+    def test_every_link_of_the_manual_leads_to_a_file_of_the_package(self):
+        first_page = (self.installed / "README.txt").read_text()
+        targets = [self.installed / path for path in re.findall(r"docs/\S+", first_page)]
+        for page in self.installed.glob("docs/**/*.md"):
+            targets += [page.parent / path for path in re.findall(r"\]\(([^):#\s]+)[)#]", page.read_text())]
+        self.assertGreater(len(targets), 100)
+        self.assertEqual([target for target in targets if not target.exists()], [])
+
     def test_the_npm_tarball_has_the_files_that_it_exports(self):
         run("tar", "-xzf", *self.installed.glob("sdk/*.tgz"), cwd=self.home)
         exports = json.loads((self.home / "package/package.json").read_text())["exports"]
