@@ -1,9 +1,9 @@
 //! `/v1/tenants`: operators create, read, change and delete tenants.
 
 use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
 use protocol::addresses::Addresses;
 use protocol::audit::{Call, CallWithResponse};
-use protocol::billing::books;
 use protocol::erasure::TenantDeletion;
 use protocol::operators::Right;
 use protocol::plans::{LIMITS, Limits, Override, Overrides};
@@ -29,6 +29,7 @@ use crate::bodies::{Create, SetPlan, Update};
 use crate::plans::{self, check_limits};
 
 pub(crate) mod config;
+mod final_balance;
 pub(crate) mod flags;
 mod list;
 mod settings;
@@ -301,14 +302,12 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
     // The deletion has happened. An entry that stays has a keyed hash, and leads to no key.
     let _ = crate::imported_keys::forget(&app, tenant).await;
     let repeated = written.replayed.is_some();
-    let balance = balance(&app, tenant).await.unwrap_or_default();
-    let body = api::tenants::Deleted {
-        id: tenant.to_string(),
-        deleted: true,
-        open_minor: Some(balance.sums.open_minor).filter(|&minor| minor > 0),
-        prepaid_minor: Some(balance.prepaid_minor).filter(|&minor| minor > 0),
+    let balance = final_balance::read(&app, tenant).await;
+    let mut response = match final_balance::shown(tenant, balance) {
+        Ok(body) => written.respond(StatusCode::OK, &body),
+        // The deletion needs its audit record all the same.
+        Err(problem) => problem.into_response(),
     };
-    let mut response = written.respond(StatusCode::OK, &body);
     // The tenant's audit is deleted with the tenant. So the first request writes its record before the response.
     if let Some(auditor) = app.http_state.auditor.as_ref().filter(|_| !repeated) {
         let (answer, digest) = hashed(response).await;
@@ -320,15 +319,6 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
         response.extensions_mut().remove::<NotInLog>();
     }
     Ok(response)
-}
-
-/// `None` also if the books cannot be read, because that must not fail a deletion that has happened.
-async fn balance(app: &App, tenant: TenantId) -> Option<books::Balance> {
-    app.check_protocol(ProtocolRange::BOOKS).ok()?;
-    let shard = app.map().ok()?.shard_of(tenant);
-    let report = app.fetch(reads::books(shard, tenant, books::Query::Statement)).await.ok()?;
-    let books::Report::Statement(statement) = report.value else { return None };
-    Some(statement.balance)
 }
 
 async fn announce_deletion(app: &App, tenant: TenantId) -> Result<(), Problem> {
