@@ -156,8 +156,8 @@ async fn intents(stripe: Client<'_>, statement: &Statement) -> Result<Vec<Value>
         Some(id) => stripe.intents_of(id).await?,
         None => Vec::new(),
     };
-    for payment in &statement.live {
-        let (None, Some(session)) = (&payment.customer, &payment.session) else { continue };
+    for payment in statement.live.iter().filter(|it| it.customer.is_none()) {
+        let Some(session) = &payment.session else { continue };
         let path = format!("/v1/checkout/sessions/{session}");
         let session = unless_refused(stripe.get(&path, &[]).await)?.unwrap_or_default();
         if let Some(id) = id_of(&session["payment_intent"]) {
