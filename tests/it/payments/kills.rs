@@ -40,7 +40,7 @@ async fn charges(shop: &mut Shop, home: &Account) -> Result<()> {
     shop.has_paid(home, &[700, 700]).await
 }
 
-/// The operator repeats the request after Stripe's event has booked the refund.
+/// The operator repeats the request after Stripe's event has booked the refund, and Stripe has dropped its key.
 async fn refunds(shop: &mut Shop, home: &Account) -> Result<()> {
     for (intent, yen) in shop.intents(home).iter().zip([200, 700]) {
         let payment = text(&intent["metadata"], "skep_payment")?;
@@ -49,6 +49,7 @@ async fn refunds(shop: &mut Shop, home: &Account) -> Result<()> {
         let refund = request(shop.cluster.admin_key()?, &correction(home), &body);
         interrupt(shop, &refund, "POST /v1/refunds").await?;
         shop.deliver_all().await?;
+        shop.pass_days(2)?;
         // After a full refund nothing is left.
         shop.send(&refund).await?.ok(if yen < 700 { 200 } else { 409 })?;
         let shown = get(&shop.cluster, home, &format!("/v1/payments/{payment}")).await?;

@@ -20,6 +20,8 @@ use crate::booking::{self, Changes, conflict};
 use crate::payments::cents;
 use crate::provider::Provider;
 use crate::reports::{self, NamedTenant};
+use crate::stripe::Refund;
+use crate::stripe::events::Reversal;
 
 pub(crate) fn operations() -> Operations {
     Operations::new().with(handler!(correct), Guards::operator(Right::Tenants))
@@ -177,13 +179,20 @@ impl Correction {
         };
         let intent = payment.intent.as_ref().ok_or_else(earlier)?;
         let part = self.part_of(payment.kept_minor())?;
+        let fetched = stripe.intent(intent).await?;
         // The intent may be in the currency of the payer.
-        let whole =
-            stripe.intent(intent).await?["amount"].as_u64().unwrap_or(payment.order.amount_minor);
+        let whole = fetched["amount"].as_u64().unwrap_or(payment.order.amount_minor);
         let attempt =
             write.key.clone().unwrap_or_else(|| format!("{} {part}", payment.refunded_minor));
         let key = Digest::of(format!("{} {attempt}", payment.id)).to_string();
-        Ok(stripe.refund(intent, part * whole / payment.order.amount_minor, &key).await?)
+        let refund = Refund { intent, amount: part * whole / payment.order.amount_minor, key };
+        // Without an Idempotency-Key, a request can only repeat a refund that is not booked yet.
+        let at_stripe = Reversal::of_charge(&fetched["latest_charge"]).applied_to(&payment);
+        let may_repeat = write.key.is_some() || at_stripe.refunded_minor > payment.refunded_minor;
+        if may_repeat && stripe.has_refund(&refund).await? {
+            return Ok(());
+        }
+        Ok(stripe.refund(&refund).await?)
     }
 
     async fn confirmed_payment(

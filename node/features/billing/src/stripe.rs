@@ -13,9 +13,11 @@ mod calls;
 mod declines;
 pub(crate) mod events;
 mod meters;
+mod refunds;
 
 pub(crate) use calls::Setup;
 pub(crate) use meters::MeterEvent;
+pub(crate) use refunds::Refund;
 
 /// The version of the `OpenAPI` document with which the tests check the requests. `2026-12-16.endive` has no
 /// `payment_method_types`.
@@ -29,6 +31,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// The keys of skep in the metadata of Stripe's objects.
 const PAYMENT: &str = "skep_payment";
+const REFUND: &str = "skep_refund";
 pub(crate) const TENANT: &str = "skep_tenant";
 pub(crate) const PLAN: &str = "skep_plan";
 pub(crate) const BEGUN_AT: &str = "skep_begun_at";

@@ -1,6 +1,4 @@
-//! Stripe's customers, Checkout sessions, payment intents and refunds.
-
-use std::time::Duration;
+//! Stripe's customers, Checkout sessions and payment intents.
 
 use base::clock;
 use protocol::billing::payments::{Dispute, Method, Payment, Source, Status};
@@ -189,17 +187,6 @@ impl Client<'_> {
             });
         }
         Ok(reversal)
-    }
-
-    pub(crate) async fn refund(&self, intent: &str, amount: u64, key: &str) -> Result<(), Failure> {
-        let form = [("payment_intent", intent), ("amount", &amount.to_string())];
-        match self.post("/v1/refunds", key, &form).await {
-            // Stripe may still carry it out, and a refusal would invite a second refund under another key.
-            Err(Failure::Refused { status: 500.., .. }) => {
-                Err(Failure::Unavailable { retry_after: Duration::ZERO })
-            }
-            refund => refund.map(drop),
-        }
     }
 
     async fn session(&self, key: &str, form: &[(&str, &str)]) -> Result<Session, Failure> {
