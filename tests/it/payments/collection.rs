@@ -30,6 +30,7 @@ async fn trials_are_free_and_end_in_a_payment(shop: &Shop) -> Result<()> {
     )?;
     shop.save_method(&leaving, Bank::Pays).await?;
     shop.ask(&leaving.key, "DELETE /v1/account/plan", Value::Null).await?;
+    let taxed = buy_in_advance_with_tax(shop).await?;
     shop.pass_days(12)?;
     shop.mail(&renewing, "goes on for 29.00 USD a month").await?;
 
@@ -41,7 +42,7 @@ async fn trials_are_free_and_end_in_a_payment(shop: &Shop) -> Result<()> {
     shop.deliver_all().await?;
     shop.work(&late).await?.ok(200)?;
 
-    for home in [&renewing, &late] {
+    for home in [&renewing, &late, &taxed] {
         shop.ask(&home.key, "DELETE /v1/account/plan", Value::Null).await?;
     }
     let days = shop.today().days_in_month() as u64;
@@ -52,7 +53,20 @@ async fn trials_are_free_and_end_in_a_payment(shop: &Shop) -> Result<()> {
     shop.has_paid(&renewing, &[price(14)]).await?;
     shop.shows(&late, json!({"prepaid_minor": SMALL.fee - price(19), "status": "cancelled"}))
         .await?;
+    // The advance was the bare fee, so the invoice leaves the tax to be charged.
+    shop.mail(&taxed, "tax: 5.80 USD").await?;
+    shop.has_paid(&taxed, &[SMALL.fee, 580]).await?;
     shop.has_paid(&leaving, &[]).await
+}
+
+async fn buy_in_advance_with_tax(shop: &Shop) -> Result<Account> {
+    let home = shop.tenant(SMALL.name).await?;
+    shop.set_address(&home).await?;
+    let tax = json!({"tax_percent": 20});
+    shop.operate(&format!("PATCH /v1/books/customers/{}", home.id), tax).await?;
+    shop.complete(&shop.page(&home, order_of_plan(SMALL)).await?, Bank::Pays)?;
+    shop.save_method(&home, Bank::Pays).await?;
+    Ok(home)
 }
 
 async fn a_payment_ends_a_suspension(shop: &Shop) -> Result<()> {

@@ -6,6 +6,7 @@ use super::*;
 
 pub(super) async fn count_once(shop: &Shop) -> Result<()> {
     partial_refunds_add_up(shop).await.context("partial refunds")?;
+    a_failed_refund_is_mailed_and_prepaid(shop).await.context("failed refund")?;
     the_refund_of_a_double_payment_leaves_the_invoice_paid(shop).await.context("double payment")?;
     a_dispute_takes_only_its_part(shop).await.context("dispute")
 }
@@ -42,6 +43,18 @@ async fn partial_refunds_add_up(shop: &Shop) -> Result<()> {
     shop.bill(&home).await?;
     shop.has_paid(&home, &[700, 700]).await?;
     is_refunded(575).await
+}
+
+async fn a_failed_refund_is_mailed_and_prepaid(shop: &Shop) -> Result<()> {
+    let (home, invoice) = shop.debtor(700).await?;
+    let intent = shop.complete(&shop.page(&home, order_for(&invoice, 700)).await?, Bank::Pays)?;
+    let refund = shop.stripe.account().objects.refund(&intent, 300)?;
+    shop.deliver_all().await?;
+    shop.mail(&home, "We have refunded 3.00 USD").await?;
+    shop.stripe.account().objects.fail_refund(&refund);
+    shop.deliver_all().await?;
+    shop.mail(&home, "of 3.00 USD did not go through").await?;
+    shop.shows(&home, json!({"open_minor": 0, "prepaid_minor": 300})).await
 }
 
 async fn the_refund_of_a_double_payment_leaves_the_invoice_paid(shop: &Shop) -> Result<()> {

@@ -101,6 +101,14 @@ impl Objects {
         Ok(self.add("re", refund))
     }
 
+    /// The payer's bank sends a refund back.
+    pub(crate) fn fail_refund(&mut self, id: &Value) {
+        let refund = self.change(id, json!({"status": "failed"}), "charge.refund.updated");
+        let charge = self.get(&refund["charge"]);
+        let refunded = number(&charge["amount_refunded"]) - number(&refund["amount"]);
+        self.set(&charge["id"], json!({"amount_refunded": refunded, "refunded": false}));
+    }
+
     /// Returns the id of the dispute.
     pub(crate) fn dispute(&mut self, id: &Value, amount: u64) -> Value {
         let intent = self.get(id);
