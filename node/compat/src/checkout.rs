@@ -1,7 +1,7 @@
 //! The purchase of a plan, which the billing calls of APFA and `SentinelDF` share.
 
 use axum::http::StatusCode;
-use billing::payments;
+use billing::payments::{self, Hints};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE};
 use web::error::Problem;
@@ -30,6 +30,7 @@ pub(crate) async fn buy(
     let write = payer.idempotent_write(body.digests);
     let order = payments::order_of_plan(app, &body.value.0).await?;
     let order = order.ok_or_else(|| Problem::invalid("/tier", "is not a plan on offer"))?;
-    let (written, payment) = payments::place(app, order, payer, &write, StatusCode::OK).await?;
+    let (written, payment) =
+        payments::place(app, order, &Hints::new(), payer, &write, StatusCode::OK).await?;
     Ok((written, payments::shown(payment)))
 }

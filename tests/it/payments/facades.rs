@@ -8,7 +8,7 @@ async fn smartcompute_begins_confirms_and_counts_payments() {
         let home = account(cluster, "smartcompute", json!({})).await?;
         let create = "/smartcompute/create-payment";
         let order =
-            json!({"amount_usd": 19.99, "currency": "BTC", "customer_id": "c", "order_id": "a"});
+            json!({"amount_usd": 19.99, "currency": "BTC", "customer_id": "c&d", "order_id": "a"});
         let payment = post(cluster, &home, create, &order).await?.ok(200)?;
         same(
             "new",
@@ -28,6 +28,8 @@ async fn smartcompute_begins_confirms_and_counts_payments() {
         }
         let shown = get(cluster, &home, &format!("/smartcompute/payment/{id}")).await?;
         same("shown", json!([shown["status"], shown["amount_usd"]]), json!(["confirmed", 19.99]))?;
+        let page = format!("https://pay.example/?payment_id={id}&amount_minor=1999");
+        same("page", text(&payment, "url")?, page + "&currency=BTC&customer_id=c%26d")?;
         let all = get(cluster, &home, "/smartcompute/status/payments").await?;
         same("counts", &all["status_breakdown"], &json!({"confirmed": 1, "pending": 1}))?;
         same("credits", credits(cluster, &home).await?, vec![1999])

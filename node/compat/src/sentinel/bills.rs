@@ -3,7 +3,7 @@
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use billing::payments::{self, Order};
+use billing::payments::{self, Hints, Order};
 use billing::provider::Provider;
 use billing::reports;
 use protocol::TenantId;
@@ -133,7 +133,8 @@ async fn charge(app: App, payer: Caller<KEYS_WRITE>, body: Json<Empty>) -> HttpR
         plan: None,
     };
     let write = payer.idempotent_write(body.digests);
-    let (written, payment) = payments::place(&app, order, &payer, &write, StatusCode::OK).await?;
+    let (written, payment) =
+        payments::place(&app, order, &Hints::new(), &payer, &write, StatusCode::OK).await?;
     let payment = payments::shown(payment);
     let fields = json!({"charged": false, "reason": "the payment waits at checkout_url", "checkout_url": payment.url,
         "payment_id": payment.id, "amount_dollars": whole(&app, payment.amount_minor)});

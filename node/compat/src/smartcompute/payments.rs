@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use base::clock;
-use billing::payments::{self, Order, Payment};
+use billing::payments::{self, Hints, Order, Payment};
 use billing::webhook::{self, Amount};
 use protocol::Name;
 use serde_json::{Value, json};
@@ -29,7 +29,10 @@ pub(super) fn operations() -> Operations {
 }
 
 #[derive(Debug)]
-struct NewPayment(Order);
+struct NewPayment {
+    order: Order,
+    hints: Hints,
+}
 
 request_schemas!(NewPayment = "SmartComputePayment");
 
@@ -37,13 +40,15 @@ impl FromShape for NewPayment {
     fn from_shape(object: &mut Object<'_, '_>) -> Option<Self> {
         let dollars = object.required("amount_usd", |amount| amount.number(0.01..=999_999.99));
         let order_id = object.required("order_id", |id| id.parsed(Name::parse));
+        let mut hints = Hints::new();
+        for name in ["currency", "customer_id"] {
+            let hint =
+                object.optional(name, |hint| hint.about("For the signed gateway").text(0..=200));
+            hints.extend(hint.map(|hint| (name, hint)));
+        }
         let amount_minor = (dollars? * 100.0).round() as u64;
-        Some(Self(Order {
-            amount_minor,
-            order_id: order_id?.to_string(),
-            invoice: None,
-            plan: None,
-        }))
+        let order = Order { amount_minor, order_id: order_id?.to_string(), ..Order::default() };
+        Some(Self { order, hints })
     }
 }
 
@@ -51,11 +56,23 @@ impl FromShape for NewPayment {
 #[utoipa::path(post, path = "/smartcompute/create-payment", tag = "facades", operation_id = "smartcompute_create_payment",
     responses((status = 200, description = "`payment_id`, `status` and `url`", body = Value),
         (status = 409, response = ProblemResponse)))]
-async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<NewPayment>) -> HttpResult {
+async fn create(
+    app: App,
+    payer: Caller<KEYS_WRITE>,
+    Extension(context): Extension<Arc<Context>>,
+    body: Json<NewPayment>,
+) -> HttpResult {
+    let NewPayment { order, hints } = body.value;
     let write = payer.idempotent_write(body.digests);
     payments::check_currency(&app, "/amount_usd", "USD")?;
     let (written, payment) =
-        payments::place(&app, body.value.0, &payer, &write, StatusCode::OK).await?;
+        payments::place(&app, order, &hints, &payer, &write, StatusCode::OK).await?;
+    let has_gateway_page = payment.url.is_some() && payment.session.is_none();
+    if !has_gateway_page {
+        for name in hints.keys() {
+            context.note_ignored(&format!("/{name}"));
+        }
+    }
     Ok(written.respond(StatusCode::OK, &shown(payment)))
 }
 

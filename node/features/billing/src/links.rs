@@ -19,7 +19,7 @@ use web::users::Settings;
 
 use crate::booking::{self, Changes, conflict};
 use crate::notices::AMOUNT_MINOR_MAX;
-use crate::payments::{self, pages};
+use crate::payments::{self, Hints, pages};
 use crate::provider::Provider;
 use crate::{methods, reports};
 
@@ -108,7 +108,7 @@ async fn payment(app: &App, statement: &Statement) -> Result<Option<Payment>, Pr
     let payment = Payment {
         source: Source::Link,
         customer: statement.customer.provider_id.clone(),
-        ..pages::pending(app, statement.id, order)?
+        ..pages::pending(app, statement.id, order, &Hints::new())?
     };
     let mut changes = Changes::of_payment(payment.clone(), "")?;
     pages::make_way(app, statement, &payment, &mut changes).await?;

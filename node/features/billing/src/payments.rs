@@ -1,6 +1,8 @@
 //! `/v1/payments`: a tenant pays an invoice, buys a plan or adds a credit. The record comes first and the call to the
 //! provider after it, so no event can name a payment that skep does not know.
 
+use std::collections::BTreeMap;
+
 use api::List;
 use axum::http::StatusCode;
 use base::clock;
@@ -30,6 +32,9 @@ pub(crate) mod pages;
 const HOUR_MS: u64 = 3_600_000;
 /// Payments that a tenant may begin in an hour. No limit of the plan counts them, so that it can always pay.
 const HOURLY_MAX: u32 = 60;
+
+/// Further parameters for the page of the signed gateway, by their names.
+pub type Hints = BTreeMap<&'static str, String>;
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
@@ -114,6 +119,7 @@ pub fn check_currency(app: &App, pointer: &str, currency: &str) -> Result<(), Pr
 pub async fn place(
     app: &App,
     order: Order,
+    hints: &Hints,
     caller: &Caller<KEYS_WRITE>,
     write: &IdempotentWrite,
     status: StatusCode,
@@ -124,7 +130,7 @@ pub async fn place(
     let decide = || async {
         let statement = booking::statement_if_kept(app, tenant).await?;
         check(app, tenant, &order).await?;
-        let payment = pages::pending(app, tenant, order.clone())?;
+        let payment = pages::pending(app, tenant, order.clone(), hints)?;
         let Some(statement) = statement else { return Ok((replacing(&payment, 0)?, payment)) };
         let payment = Payment { customer: statement.customer.provider_id.clone(), ..payment };
         let mut changes = Changes::of_payment(payment.clone(), "")?;
@@ -209,7 +215,7 @@ async fn create(app: App, payer: Caller<KEYS_WRITE>, body: Json<Create>) -> Http
     let write = payer.idempotent_write(body.digests);
     check_currency(&app, "/currency", &body.value.currency)?;
     let (written, payment) =
-        place(&app, body.value.order, &payer, &write, StatusCode::CREATED).await?;
+        place(&app, body.value.order, &Hints::new(), &payer, &write, StatusCode::CREATED).await?;
     Ok(written.respond(StatusCode::CREATED, &shown(payment)))
 }
 

@@ -11,6 +11,7 @@ use web::boxed;
 use web::error::Problem;
 use web::optimistic::{ATTEMPTS_MAX, contended, replacing};
 
+use super::Hints;
 use crate::booking::{self, Changes, conflict};
 use crate::provider::Provider;
 use crate::stripe::Failure;
@@ -19,7 +20,12 @@ use crate::stripe::Failure;
 const LIFE_MS_MIN: u64 = 35 * 60_000;
 
 /// A new payment. That of the signed gateway has its page already.
-pub(crate) fn pending(app: &App, tenant: TenantId, order: Order) -> Result<Payment, Problem> {
+pub(crate) fn pending(
+    app: &App,
+    tenant: TenantId,
+    order: Order,
+    hints: &Hints,
+) -> Result<Payment, Problem> {
     let provider = Provider::on(app)?;
     let payment = booking::new_payment(app, tenant, order);
     let page = provider.checkout_url.clone().filter(|_| provider.stripe.is_none());
@@ -27,6 +33,7 @@ pub(crate) fn pending(app: &App, tenant: TenantId, order: Order) -> Result<Payme
         let mut query = url.query_pairs_mut();
         query.append_pair("payment_id", &payment.id);
         query.append_pair("amount_minor", &payment.order.amount_minor.to_string());
+        query.extend_pairs(hints);
         query.finish().to_string()
     });
     Ok(Payment { url, return_url: provider.return_url(app)?, ..payment })
