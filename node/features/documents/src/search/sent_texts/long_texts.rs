@@ -4,26 +4,49 @@ use std::sync::Arc;
 
 use search::passages::PASSAGE_BYTES_MAX;
 
-/// At three bytes a token, as in Chinese, this still fits the 256 tokens of an installed encoder.
 const PART_BYTES_MAX: usize = 750;
+/// An installed encoder reads 256 tokens, two of which mark the ends.
+const TOKENS_MAX: f32 = 254.0;
 
-/// The text itself if it has the size of a passage, and else parts that end between words where they can.
+/// The text itself if it is a passage that the encoder reads whole, and else parts that end between words where they can.
 pub(super) fn parts(text: &str) -> Vec<&str> {
-    if text.len() <= PASSAGE_BYTES_MAX {
+    if readable_bytes(text, PASSAGE_BYTES_MAX) == text.len() {
         return vec![text];
     }
     let mut parts = Vec::new();
     let mut rest = text.trim();
-    while rest.len() > PART_BYTES_MAX {
-        let most =
-            (0..=PART_BYTES_MAX).rfind(|&at| rest.is_char_boundary(at)).unwrap_or(rest.len());
+    loop {
+        let most = readable_bytes(rest, PART_BYTES_MAX);
+        if most == rest.len() {
+            parts.push(rest);
+            return parts;
+        }
         let blank = rest[..most].rfind(char::is_whitespace).filter(|&at| at > most / 2);
         let (part, next) = rest.split_at(blank.unwrap_or(most));
         parts.push(part);
         rest = next.trim_start();
     }
-    parts.push(rest);
-    parts
+}
+
+/// The length of the beginning that fits the encoder. It is an estimate, because the tokenizer is in another process.
+fn readable_bytes(text: &str, bytes_max: usize) -> usize {
+    let text = &text[..text.floor_char_boundary(bytes_max)];
+    // The default encoder knows English words whole, and those of other languages in pieces.
+    let letter_tokens = if text.contains(" the ") { 0.25 } else { 0.45 };
+    let mut tokens = 0.0;
+    for (at, character) in text.char_indices() {
+        tokens += match character {
+            'a'..='z' | 'A'..='Z' => letter_tokens,
+            // A Korean syllable is read as its letters.
+            '가'..='힣' => 3.0,
+            _ if character.is_whitespace() => 0.0,
+            _ => 1.0,
+        };
+        if tokens > TOKENS_MAX {
+            return at;
+        }
+    }
+    text.len()
 }
 
 /// The mean of the vectors, weighted by the lengths of their parts and scaled to length 1. A single vector stays as it is.
@@ -51,6 +74,19 @@ mod tests {
             let parts = parts(&text);
             assert!(!parts.is_empty() && parts.iter().all(|part| part.len() <= PART_BYTES_MAX));
             assert_eq!(parts.concat().replace(' ', ""), text.replace(' ', ""));
+        }
+    }
+
+    #[test]
+    fn a_passage_is_divided_only_if_it_has_too_many_tokens() {
+        for (text, count) in [
+            ("Pay the rent in May. ".repeat(50), 1),
+            ("Die Miete ist im Mai zu zahlen. ".repeat(30), 2),
+            ("蜂".repeat(254), 1),
+            ("蜂".repeat(255), 2),
+            ("1,".repeat(500), 4),
+        ] {
+            assert_eq!(parts(&text).len(), count, "{text}");
         }
     }
 
