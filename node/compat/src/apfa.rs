@@ -24,7 +24,7 @@ use web::operations::{Guards, Operations, handler};
 use web::query::{Consistency, FromQuery, Keyed, Parameters, Query, key, time};
 use web::replies::IdempotentRequest;
 
-use self::hits::{best, created_at, results};
+use self::hits::{best, document_of, results};
 use self::listing::shown;
 
 mod account;
@@ -229,7 +229,8 @@ async fn created_in(
     }
     let ids: BTreeSet<String> = hits.iter().map(|hit| hit.document_id.clone()).collect();
     for id in ids {
-        if created_at(app, tenant, &id).await?.is_none_or(|at| !period_ms.contains(&at.0)) {
+        let document = document_of(app, tenant, &id).await?;
+        if document.is_none_or(|document| !period_ms.contains(&document.created_at.0)) {
             hits.retain(|hit| hit.document_id != id);
         }
     }

@@ -28,9 +28,12 @@ async fn the_facades_take_and_show_an_old_id() {
             get("/redline/documents").await?[0],
             get(&format!("{url}/search?q=rent")).await?["results"][0]["document_id"],
             get(&format!("/apfa/documents/{OLD}/status")).await?["document_id"],
+            get("/apfa/documents").await?["documents"][0]["id"],
+            get("/apfa/admin/knowledge-base/documents").await?["documents"][0]["document_id"],
+            get("/apfa/documents/search?query=rent").await?["results"][0]["document_id"],
             patch(&format!("{url}/append"), json!({"text": " Pay."})).await?["id"],
         ]);
-        same("ids", shown, Value::from(vec![OLD; 5]))?;
+        same("ids", shown, Value::from(vec![OLD; 8]))?;
         get(&format!("{url}/changes")).await?;
 
         let changes = [change(&text(&new, "id")?, "rent"), change(OLD, "due"), change("none", "a")];

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use api::audit::Record;
 use axum::Json;
+use documents::old_ids;
 use documents::search::indexes;
 use protocol::TenantId;
 use protocol::audit::RecordQuery;
@@ -69,7 +70,7 @@ async fn knowledge(
     let mut all = documents::all(&app, &caller).await?;
     all.reverse();
     Ok(page.of("documents", &all, |document| {
-        json!({"document_id": document.id.to_string(), "filename": file_name(document), "chunk_count": null,
+        json!({"document_id": old_ids::listed(document), "filename": file_name(document), "chunk_count": null,
             "source_type": document.collection.as_ref().map_or("manual", |name| name.as_str()),
             "created_at": document.created_at.to_string()})
     }))

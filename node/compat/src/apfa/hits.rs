@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use documents::old_ids;
 use documents::search::Hit;
 use futures::future::try_join_all;
+use protocol::TenantId;
 use protocol::documents::Document;
 use protocol::id::DocumentId;
-use protocol::{TenantId, Time};
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use web::app::App;
@@ -39,21 +40,23 @@ pub(super) async fn results(
 }
 
 async fn result(app: &App, tenant: TenantId, hit: &Hit) -> Result<WithStored<Metadata>, Problem> {
-    let date = created_at(app, tenant, &hit.document_id).await?.map(|at| at.to_string());
+    let document = document_of(app, tenant, &hit.document_id).await?;
+    let id = document.as_ref().map_or_else(|| hit.document_id.clone(), old_ids::listed);
+    let date = document.map(|document| document.created_at.to_string());
     let date = to_raw_value(&date).map_err(internal)?;
     let mut metadata: Metadata = serde_json::from_str(hit.metadata.get()).unwrap_or_default();
     metadata.entry("creation_date".to_owned()).or_insert(date);
-    let fields = json!({"document_id": hit.document_id, "relevance_score": hit.score, "snippet": hit.text,
+    let fields = json!({"document_id": id, "relevance_score": hit.score, "snippet": hit.text,
         "quarantined": hit.quarantined});
     Ok(WithStored::new(fields, "document_metadata", metadata))
 }
 
 /// `None` if the document was deleted since the search.
-pub(super) async fn created_at(
+pub(super) async fn document_of(
     app: &App,
     tenant: TenantId,
     id: &str,
-) -> Result<Option<Time>, Problem> {
+) -> Result<Option<Document>, Problem> {
     let key = Document::record(DocumentId::parse(id).map_err(internal)?).key;
-    Ok(app.find::<Document>(tenant, key).await?.map(|(document, _)| document.created_at))
+    Ok(app.find::<Document>(tenant, key).await?.map(|(document, _)| document))
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use api::files::Unread;
 use axum::Json;
+use documents::old_ids;
 use protocol::documents::Document;
 use serde_json::{Value, json};
 use web::app::App;
@@ -106,7 +107,7 @@ pub(super) async fn list(
 
 /// A document without its text.
 pub(super) fn shown(document: &Document) -> Value {
-    let id = document.id.to_string();
+    let id = old_ids::listed(document);
     let unread = document.unread().iter().cloned().map(Unread::from);
     let unread = document.reading.is_some().then(|| Vec::from_iter(unread));
     json!({"id": id, "document_id": id, "filename": file_name(document), "file_size": document.text.blob.bytes,
@@ -117,7 +118,7 @@ pub(super) fn shown(document: &Document) -> Value {
 
 /// APFA's pages fail on a document without a name.
 pub(super) fn file_name(document: &Document) -> String {
-    document.title.clone().unwrap_or_else(|| document.id.to_string())
+    document.title.clone().unwrap_or_else(|| old_ids::listed(document))
 }
 
 /// The extension of a file name, in lower case.
