@@ -137,9 +137,8 @@ impl Dialogue {
             at.ok_or_else(|| Problem::invalid(self.pointer, "must end with a user's message"))?;
         let content = &self.messages[at].content;
         let question = content.joined();
-        let characters = question.trim().chars().count();
         if content.has_other_parts
-            || characters == 0
+            || question.trim().is_empty()
             || question.chars().count() > QUESTION_CHARS_MAX
         {
             let detail = format!("must be a text of 1 to {QUESTION_CHARS_MAX} characters");
@@ -164,31 +163,19 @@ impl Dialogue {
     }
 
     fn answered(&self, answer: CitedAnswer, prompt_words: u64, public_url: &str) -> Answered {
-        let content = LinkedText::of(&answer, public_url);
-        let usage = OpenAiUsage::of(prompt_words, words(&answer.answer));
-        let CitedAnswer {
-            id,
-            citations,
-            unsupported,
-            withheld,
-            withheld_sources,
-            notice,
-            fallback,
-            ..
-        } = answer;
         Answered {
-            id,
+            content: LinkedText::of(&answer, public_url),
+            usage: OpenAiUsage::of(prompt_words, words(&answer.answer)),
+            id: answer.id,
             created_s: base::clock::now().0 / 1_000,
             model: self.model.clone(),
-            content,
-            usage,
             evidence: OpenAiEvidence {
-                citations,
-                unsupported,
-                withheld,
-                withheld_sources,
-                notice,
-                fallback,
+                citations: answer.citations,
+                unsupported: answer.unsupported,
+                withheld: answer.withheld,
+                withheld_sources: answer.withheld_sources,
+                notice: answer.notice,
+                fallback: answer.fallback,
             },
         }
     }
