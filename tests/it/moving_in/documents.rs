@@ -30,7 +30,7 @@ async fn the_facades_take_and_show_an_old_id() {
             get(&format!("/apfa/documents/{OLD}/status")).await?["document_id"],
             get("/apfa/documents").await?["documents"][0]["id"],
             get("/apfa/admin/knowledge-base/documents").await?["documents"][0]["document_id"],
-            get("/apfa/documents/search?query=rent").await?["results"][0]["document_id"],
+            get("/apfa/documents/search?query=rent&similarity_threshold=0").await?["results"][0]["document_id"],
             patch(&format!("{url}/append"), json!({"text": " Pay."})).await?["id"],
         ]);
         same("ids", shown, Value::from(vec![OLD; 8]))?;
