@@ -113,7 +113,7 @@ async fn two_tabs_share_a_cookie_and_an_older_one_ends_the_session() {
 }
 
 #[tier::api]
-async fn a_sign_in_with_a_name_is_told_to_use_the_mail_address() {
+async fn a_sign_in_with_a_name_asks_for_the_mail_address() {
     on_shared_nodes(async |cluster| {
         let named = sign_in(&json!({"username": "author", "password": PASSWORD}));
         let problem = named.send(&cluster.url(0)).await?.ok(401)?;
