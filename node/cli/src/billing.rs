@@ -141,13 +141,14 @@ pub async fn invoice(command: InvoiceCommand, context: &Context) -> Result<(), F
 }
 
 pub async fn credit(command: CreditCommand, context: &Context) -> Result<(), Failure> {
-    let client = context.client()?;
     let output = context.output;
     if let CreditCommand::Grant { id, cents, reason, expires_at } = command {
+        let client = context.for_operator().client()?;
         let credit = NewCredit { amount_minor: cents, reason, expires_at };
         let granted = client.grant_credit(&id, &credit, &new_idempotency_key()).await?.body;
         return Ok(output.items(&[granted], CREDIT)?);
     }
+    let client = context.client()?;
     let credits = client.credits().await?.body;
     if output.is_json() {
         return Ok(output.json(&credits)?);

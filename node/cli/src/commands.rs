@@ -196,7 +196,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Invoice(command) => billing::invoice(command, context).await,
         Command::Credit(command) => billing::credit(command, context).await,
         Command::Payment(command) => billing::payment(command, context).await,
-        Command::Billing(command) => billing::run(command, context).await,
+        Command::Billing(command) => billing::run(command, &context.for_operator()).await,
         Command::Dataset(command) => dataset::run(command, context).await,
         Command::Documents(command) => documents::run(command, context).await,
         Command::Search(command) => search::run(command, context).await,

@@ -65,7 +65,8 @@ pub struct Budget {
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<(), Failure> {
-    let client = context.client()?;
+    let is_import = matches!(command, Command::Import { .. });
+    let client = if is_import { context.for_operator().client()? } else { context.client()? };
     match command {
         Command::Create { name, scope, expires_at, ip_allow, budget } => {
             let scopes = (!scope.is_empty()).then_some(scope);

@@ -43,7 +43,7 @@ pub struct Args {
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let Args { key_id: key, path, status, since, until, query, order, limit, cluster } = args;
     let filter = RecordFilter { key, path, status, since, until, query, order: Some(order) };
-    let client = context.client()?;
+    let client = if cluster { context.for_operator().client()? } else { context.client()? };
     let mut records = Vec::new();
     let mut cursor = None::<String>;
     while records.len() < limit {
