@@ -164,6 +164,28 @@ async fn the_example_of_the_readme_prints_what_it_shows() -> Result<()> {
     reader.follow(&read(&root().join("README.md"))).await
 }
 
+#[tier::faults]
+async fn a_second_start_stores_only_the_samples_that_are_gone() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let reader = Reader { flags: &["--samples", "--nodes=1"], ..Reader::new(directory.path())? };
+    let starts = [
+        ("skep documents move 'Trailer manual' other; skep documents delete 'Travel policy'", "2"),
+        ("true", "3"),
+    ];
+    for (changes, documents) in starts {
+        let commands = format!(
+            "export SKEP_KEY_FILE=.skep/dev.json
+            ({changes}) > /dev/null 2>&1
+            skep documents list -o json | wc -l
+            rm .skep/dev.json\n"
+        );
+        let steps = [Step { commands, shown: documents.to_owned() }];
+        let _dev = reader.start_dev().await?;
+        compare(&steps, &reader.run(&steps, COMMANDS_WITHIN).await?)?;
+    }
+    Ok(())
+}
+
 #[tier::api]
 fn a_wildcard_stands_for_any_text_within_a_line() {
     assert!(is_shown("doc_…  2 …s\n", " doc_7 2 60 days\n\n"));

@@ -127,7 +127,8 @@ async fn watch(cluster: &Cluster, output: Output) -> Result<(), Failure> {
                 let status = cluster.exit_status(i);
                 let how = status.map_or_else(|| "ended".to_owned(), |status| status.to_string());
                 let id = cluster.state().nodes[i].id.as_deref().unwrap_or_default();
-                output.note(&format!("node {id}: {how}; the others go on"));
+                let running = (0..cluster.len()).filter(|node| cluster.is_alive(*node)).count();
+                output.note(&format!("node {id}: {how}; {running} of {} still run", cluster.len()));
             }
         }
         tokio::time::sleep(WATCH_PAUSE).await;

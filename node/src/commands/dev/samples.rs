@@ -1,6 +1,6 @@
 //! The documents of `skep dev --samples`.
 
-use client::documents::{Content, DocumentWrite};
+use client::documents::{Content, DocumentFilter, DocumentWrite};
 use client::{Client, ClientError};
 
 /// The first sample answers it without a model.
@@ -34,7 +34,7 @@ const SAMPLES: [Sample; 3] = [
 /// Stores the samples that the tenant lacks, so that a redlined one survives the next start.
 pub(super) async fn store(client: &Client) -> Result<(), ClientError> {
     for Sample { file, title, text } in SAMPLES {
-        if client.document_by_external_id(Some(COLLECTION), file).await?.body.is_some() {
+        if is_stored(client, file, title).await? {
             continue;
         }
         let document = DocumentWrite {
@@ -46,6 +46,16 @@ pub(super) async fn store(client: &Client) -> Result<(), ClientError> {
         client.write_document(&document).await?;
     }
     Ok(())
+}
+
+/// Also finds a sample that was renamed, or moved to another collection.
+async fn is_stored(client: &Client, file: &str, title: &str) -> Result<bool, ClientError> {
+    if client.document_by_external_id(Some(COLLECTION), file).await?.body.is_some() {
+        return Ok(true);
+    }
+    let filter = DocumentFilter { title: Some(title), ..DocumentFilter::default() };
+    let titled = client.filter_documents(filter, None).await?.body.data;
+    Ok(titled.iter().any(|document| document.external_id.as_deref() == Some(file)))
 }
 
 /// The page of the console that answers [`QUESTION`], as the value of a query.
