@@ -48,7 +48,7 @@ pub struct CrawlArgs {
     /// Also fetch the pages in the sitemaps that robots.txt names, or else in /sitemap.xml
     #[arg(long, env = "SKEP_CRAWL_SITEMAPS")]
     sitemaps: bool,
-    /// Follow the frames of a page like its links
+    /// Also follow the frames inside of `noscript`
     #[arg(long, env = "SKEP_CRAWL_FRAMES")]
     frames: bool,
     /// Also fetch the pages in this sitemap

@@ -66,7 +66,10 @@ fn external_id_of(path: &Path) -> Option<String> {
 
 fn unknown(name: &str) -> Failure {
     Failure::new(Exit::NotFound, format!("no document has the id, title or path {name:?}"))
-        .with_hint("`skep documents list --title TEXT` finds a part of a title")
+        .with_hint(
+            "a path begins at the folder of its import, and a row of a table is PATH#ROW\n\
+             `skep documents list --title TEXT` finds a part of a title",
+        )
 }
 
 fn ambiguous(name: &str, candidates: &[StoredDocument]) -> Failure {

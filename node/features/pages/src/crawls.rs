@@ -35,7 +35,7 @@ impl FromShape for Crawl {
             wanted.about("Also fetch the pages that the sitemaps of the site list").boolean()
         });
         let frames = object.optional("frames", |wanted| {
-            wanted.about("Follow the frames of a page like its links").boolean()
+            wanted.about("Also follow the frames inside of `noscript`").boolean()
         });
         let rules = Rules {
             url: object.required("url", extract::url).unwrap_or_default(),

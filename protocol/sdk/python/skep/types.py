@@ -5305,7 +5305,7 @@ class SubmitCrawl(TypedDict):
     format: NotRequired[Literal["markdown", "text", "nodes"] | None]
     """`markdown` if absent"""
     frames: NotRequired[bool | None]
-    """Follow the frames of a page like its links"""
+    """Also follow the frames inside of `noscript`"""
     include: NotRequired[Sequence[str] | None]
     """Beginnings of paths; `*` is any text, and a last `$` is the end"""
     max_depth: NotRequired[int | None]

@@ -5086,7 +5086,7 @@ export interface SubmitCrawl {
   exclude?: string[];
   /** `markdown` if absent */
   format?: 'markdown' | 'text' | 'nodes';
-  /** Follow the frames of a page like its links */
+  /** Also follow the frames inside of `noscript` */
   frames?: boolean;
   /** Beginnings of paths; `*` is any text, and a last `$` is the end */
   include?: string[];
