@@ -2,14 +2,13 @@
 
 use std::ops::Range;
 
+use crate::wrapping::{WRAPPED_BYTES_MIN, divides_reference, ends_clause, is_wrapped};
 use crate::{BLOCKS_MAX, Block, HEADING_BYTES_MAX, Kind, Label, begins_line};
 
 /// The signs of Markdown are looked for in so many bytes.
 const SNIFFED_BYTES: usize = 60_000;
 /// Longest heading without a sign or a style, in characters.
 const PLAIN_HEADING_CHARS_MAX: usize = 80;
-/// A line of this length that stops in the middle of a sentence was wrapped by its writer.
-const WRAPPED_BYTES_MIN: usize = 45;
 const STOPS: [char; 9] = ['.', ',', ':', ';', '!', '?', '…', '。', '؟'];
 /// Marks of notes, quotes and brackets may follow the end of a sentence.
 const AFTER_STOP: &str = "\"'*†”’»)]⁰¹²³⁴⁵⁶⁷⁸⁹ ";
@@ -45,7 +44,7 @@ pub(crate) fn blocks(text: &str, part: Range<usize>, is_markdown: bool) -> Vec<B
         is_adjacent = kind.is_some();
         let Some(kind) = kind else { continue };
         let end = start + if kind == Kind::Row { line.trim_end_matches(' ') } else { line }.len();
-        match above.filter(|above| wraps(text, above, kind, line, is_markdown)) {
+        match above.filter(|above| wraps(text, above, kind, &text[start..], is_markdown)) {
             Some(above) => above.bytes.end = end,
             None => blocks.push(Block::new(kind, start..end)),
         }
@@ -97,16 +96,20 @@ fn plain_kind(line: &str, is_below_row: bool) -> Option<Kind> {
     })
 }
 
-/// Whether a line belongs to the block above it.
-fn wraps(text: &str, above: &Block, kind: Kind, line: &str, is_markdown: bool) -> bool {
+/// Whether the first line of `rest` belongs to the block above it.
+fn wraps(text: &str, above: &Block, kind: Kind, rest: &str, is_markdown: bool) -> bool {
     if kind == Kind::Code {
         return above.kind == Kind::Code;
     }
     let before = &text[above.bytes.clone()];
     let is_open = before.len() >= WRAPPED_BYTES_MIN && !before.ends_with(['.', ':', ';', '!', '?']);
-    kind == Kind::Paragraph
+    let last_line = before.rsplit('\n').next().unwrap_or(before);
+    let is_reference = matches!(kind, Kind::Item(_)) && divides_reference(last_line, rest);
+    (kind == Kind::Paragraph || is_reference)
         && matches!(above.kind, Kind::Paragraph | Kind::Item(_) | Kind::Quote)
-        && (is_markdown || is_open && line.trim_start().starts_with(char::is_lowercase))
+        && (is_markdown
+            || is_open && rest.trim_start().starts_with(char::is_lowercase)
+            || is_wrapped(last_line, rest))
 }
 
 /// A text without styles has its headings as short lines without punctuation that lead to more.
@@ -150,6 +153,7 @@ fn is_short(text: &str, block: &Block) -> bool {
     (2..=PLAIN_HEADING_CHARS_MAX).contains(&words.chars().count())
         && words.starts_with(|first: char| first == '§' || first.is_alphabetic() && !first.is_lowercase())
         && !words.ends_with(STOPS)
+        && !ends_clause(words)
         && !words.contains('\n')
         // After the title, a line with a colon is more often a caption or a field of a form.
         && (block.bytes.start == 0 || !words.contains(':'))

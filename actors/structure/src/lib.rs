@@ -16,8 +16,10 @@ mod infer;
 mod label;
 mod markdown;
 pub mod ranges;
+mod wrapping;
 
 pub use label::{Label, is_caption};
+pub use wrapping::is_wrapped;
 
 /// Most blocks of a text. The last one then covers the rest.
 pub const BLOCKS_MAX: usize = 200_000;
@@ -195,7 +197,9 @@ impl Structure {
             let own = text[block.bytes.clone()].trim_start_matches([' ', '#']);
             let label = Label::of(own).map(|label| own[..label.bytes].trim_end());
             let number = label.and_then(|label| label.strip_suffix('.')?.parse::<u16>().ok());
-            let section = self.section(text, block, number.is_some() && number == next_clause);
+            let is_next = number.is_some() && number == next_clause
+                || matches!(number, Some(0 | 1)) && self.is_clause_title(text, at);
+            let section = self.section(text, block, is_next);
             if let Some(number) = number {
                 next_clause = section.map(|_| number + 1);
             }
@@ -207,6 +211,13 @@ impl Structure {
             }
             if block.kind == Kind::Margin { Context::default() } else { context }
         })
+    }
+
+    /// Whether a block of plain text is a number and one word above a paragraph, such as `1. Definitions.`
+    fn is_clause_title(&self, text: &str, block: usize) -> bool {
+        !self.is_markdown
+            && text[self.blocks[block].bytes.clone()].split_whitespace().nth(2).is_none()
+            && self.blocks.get(block + 1).is_some_and(|next| next.kind == Kind::Paragraph)
     }
 
     /// The name of the section that a block begins: a heading, or a clause such as `2.1 Fees. They are due…`. A plain
