@@ -3,7 +3,7 @@
 //!
 //! After a change here, raise `text::FORMAT`, so that search indexes are rebuilt.
 
-use structure::Structure;
+use structure::{Structure, is_wrapped};
 
 /// Longest line that labels other lines.
 const LABEL_BYTES_MAX: usize = 240;
@@ -172,7 +172,11 @@ impl<'a> Cursor<'a> {
     }
 
     fn label(&mut self, line: &'a str, kind: Option<Kind>) {
-        let kind = kind.filter(|_| line.len() <= LABEL_BYTES_MAX);
+        // The first line of a wrapped paragraph is short and has no full stop either.
+        let is_prose = matches!(kind, Some(Kind::Title | Kind::PlainHeading))
+            && !line.starts_with("Subject: ")
+            && is_wrapped(line, &self.text[self.next..]);
+        let kind = kind.filter(|_| line.len() <= LABEL_BYTES_MAX && !is_prose);
         if let Some(kind) = kind {
             self.outline.labels.retain(|(outer, _)| *outer < kind);
             self.outline.labels.push((kind, line.to_owned()));

@@ -40,7 +40,7 @@ pub use store::{Error, OldFiles, Outdated, Store};
 pub use visible::Visible;
 
 /// Version of the terms and files. An index of another version is deleted and built again.
-const FORMAT: &str = "6";
+const FORMAT: &str = "7";
 /// Stems of its title and labels that a passage gets, and the longest of them.
 const LABEL_STEMS_MAX: usize = 32;
 const LABEL_STEM_BYTES_MAX: usize = 40;

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use structure::is_wrapped;
+
 use super::Source;
 use super::question::is_in;
 use crate::outline::{Cursor, is_row};
@@ -80,10 +82,13 @@ fn blocks(source: &Source<'_>) -> Vec<Quote> {
         }
         let content = without_mark(line);
         let end = next + whole.trim_end().len();
+        let is_continuation = is_wrapped(previous, &text[next..]);
         next += whole.len();
         let form = if is_code { Form::Code } else { form(line) };
         let is_plain = form == Form::Sentence && content == line && !is_numbered(line);
-        let goes_on = !previous.is_empty() && !line.is_empty() && !ends_with_line(previous, line);
+        let goes_on = !previous.is_empty()
+            && !line.is_empty()
+            && (is_continuation || !ends_with_line(previous.trim(), line));
         match blocks.last_mut() {
             Some(last) if is_plain && goes_on => last.bytes.end = end,
             _ if !content.contains(char::is_alphanumeric) => {
@@ -92,7 +97,7 @@ fn blocks(source: &Source<'_>) -> Vec<Quote> {
             }
             _ => blocks.push(Quote { bytes: end - content.len()..end, form }),
         }
-        previous = if form == Form::Sentence { line } else { "" };
+        previous = if form == Form::Sentence { whole } else { "" };
     }
     blocks
 }

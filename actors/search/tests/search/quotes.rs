@@ -214,3 +214,19 @@ fn a_row_of_an_html_table_is_quoted_whole_or_not_at_all() {
     }
     check(&format!("<table>\n  {other}\n  {cut}"), question, "");
 }
+
+#[test]
+fn a_quote_goes_on_after_a_line_that_was_wrapped_before_a_capital() {
+    let sentence = "The glaze dries overnight on the long shelf beside the door,\n    \
+                    unless a member has asked for a place in the\n    Community Drying Room.";
+    check(&format!("Clay is cheap.\n\n{sentence}"), "Does the glaze dry overnight?", sentence);
+}
+
+#[test]
+fn a_sentence_in_the_first_line_of_a_wrapped_paragraph_is_no_heading() {
+    let wrapped =
+        "The Guild is the kiln keeper. Apart from the cases in Section\n4, guests stay outside.";
+    let ask = |text: &str| weighed("", &format!("Rules\n\n{text}"), "Who is the kiln keeper?");
+    assert_eq!(ask(wrapped).0, "The Guild is the kiln keeper.");
+    assert_eq!(ask(wrapped), ask(&wrapped.replace('\n', " ")));
+}
