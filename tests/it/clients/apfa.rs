@@ -112,17 +112,6 @@ async fn two_tabs_share_a_cookie_and_an_older_one_ends_the_session() {
     .await;
 }
 
-#[tier::api]
-async fn a_sign_in_with_a_name_asks_for_the_mail_address() {
-    on_shared_nodes(async |cluster| {
-        let named = sign_in(&json!({"username": "author", "password": PASSWORD}));
-        let problem = named.send(&cluster.url(0)).await?.ok(401)?;
-        ensure!(text(&problem, "detail")?.contains("mail address"), "{problem}");
-        Ok(())
-    })
-    .await;
-}
-
 #[tier::faults]
 async fn a_person_registers_once_and_signs_in_with_a_form_of_a_listed_origin() {
     let options =

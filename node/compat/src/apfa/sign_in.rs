@@ -61,12 +61,6 @@ impl FromShape for Credentials {
         (status = 401, response = ProblemResponse)))]
 async fn token(app: App, _: NoQuery, _: IdempotencyKey, jar: Jar, request: Request) -> HttpResult {
     let body = SecretBody::<Credentials>::from_request(as_json(request).await?, &app).await?;
-    // The `username` of a registration names its tenant, and such names are not unique.
-    if !body.value.0.has_address() {
-        return Err(
-            Problem::unauthenticated().detail("sign in with your mail address as the username")
-        );
-    }
     let Entered { tenant, user, tokens } =
         cookies::sign_in(&app, &body.context, body.value.0).await?;
     let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;

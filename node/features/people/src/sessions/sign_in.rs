@@ -91,12 +91,6 @@ impl SignIn {
         Some(Self { email: email?, password: password?, tenant, code })
     }
 
-    /// Whether the person has given a mail address, and not a name.
-    #[must_use]
-    pub fn has_address(&self) -> bool {
-        self.email.contains('@')
-    }
-
     /// Checks the password and starts a session. The audit records `status` as that of the response.
     pub(crate) async fn enter(
         self,
