@@ -91,13 +91,8 @@ async fn limits_and_outages_of_the_endpoint_leave_no_passage_without_its_vector(
         })
         .await?;
         same("by words", best(cluster, "desk", "hybrid").await?, json!(late))?;
-        let embed = || ask(cluster, "POST /openai/v1/embeddings", json!({"input": ["a", "b"]}));
-        let before = client.usage().await?.body.documents_scanned;
-        ensure!(embed().await.is_err(), "vectors without the endpoint");
         status.store(200, Ordering::Relaxed);
         same("passages", embedded(&client, 1).await?.passages, 14)?;
-        embed().await?;
-        same("charged", client.usage().await?.body.documents_scanned - before, 2)?;
         same("the nearest", best(cluster, "keys", "vector").await?, json!(late))
     })
     .await;

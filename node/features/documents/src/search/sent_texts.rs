@@ -16,7 +16,7 @@ use search::answer::reading::probability;
 use tracing::warn;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
-use web::error::{Code, Problem};
+use web::error::{Code, Outcome, Problem};
 use web::idempotency::IdempotentWrite;
 use web::{boxed, model_choice};
 
@@ -26,7 +26,7 @@ mod long_texts;
 
 /// Texts that an inference slot gets at a time. Other tenants wait for the batch that a slot has begun.
 const BATCH_TEXTS_MAX: usize = 8;
-/// Longest time for the vectors of one request. The result cache keeps those that were computed, for a repetition.
+/// Longest time for the vectors of one request. Soon after it the request loses its concurrency slot.
 const TIME_MAX: Duration = Duration::from_secs(45);
 
 /// The encoder of this name, if the tenant may use it, or else the one of the search. 404 for an unknown name.
@@ -54,7 +54,7 @@ pub async fn encoder(
     encoder.ok_or_else(|| Problem::invalid("/model", "must name an encoder"))
 }
 
-/// The vector of each text, which is charged as a document. A failure counts only as a request.
+/// Charges each text as a document, and returns its vector. The request holds a concurrency slot meanwhile.
 #[boxed]
 pub async fn embed(
     app: &App,
@@ -64,15 +64,6 @@ pub async fn embed(
     encoder: Encoder,
     texts: &[String],
 ) -> Result<(CommittedWrite, Vec<Arc<[f32]>>), Problem> {
-    let late = |_| {
-        Err(Problem::new(Code::Deadline).detail("the texts took too long: send fewer at a time"))
-    };
-    let vectors = tokio::time::timeout(TIME_MAX, vectors(app, grant, encoder, texts)).await;
-    let vectors = vectors.unwrap_or_else(late);
-    if vectors.is_err() {
-        caller.count_request(app).await?;
-    }
-    let vectors = vectors?;
     let (billing, _held) = caller.billing(app);
     let documents = texts.len() as u32;
     let tokens = texts.iter().map(|text| words(text)).sum();
@@ -80,7 +71,10 @@ pub async fn embed(
     let command = protocol::Command::Usage(caller.tenant, command);
     let written =
         app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()?;
-    Ok((written, vectors))
+    let vectors = tokio::time::timeout(TIME_MAX, vectors(app, grant, encoder, texts)).await;
+    let late = "the texts took too long: send fewer at a time";
+    let vectors = vectors.unwrap_or_else(|_| Err(Problem::new(Code::Deadline).detail(late)));
+    Ok((written, vectors.map_err(|problem| problem.outcome(Outcome::Unknown))?))
 }
 
 async fn vectors(
