@@ -24,7 +24,7 @@ const OTHER_PAGES: [&str; 6] = [
 const FOLDERS: [&str; 8] =
     ["actors/", "benches/", "chaos/", "deploy/", "node/", "protocol/", "raft/", "tests/"];
 /// File extensions. They distinguish file names, such as `node.json`, from settings.
-const FILE_ENDINGS: [&str; 6] = ["json", "key", "md", "ndjson", "rs", "toml"];
+const FILE_ENDINGS: [&str; 8] = ["csv", "json", "key", "log", "md", "ndjson", "rs", "toml"];
 /// Heading of a page's last section, which lists replaced names.
 const EARLIER_NAMES: &str = "\n## Earlier names";
 
