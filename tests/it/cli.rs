@@ -267,10 +267,11 @@ async fn key_files(shell: &Shell<'_>, admin: &Shell<'_>) -> Result<()> {
     std::fs::write(shell.directory.join("printed.json"), printed.to_string())?;
     std::fs::create_dir(shell.directory.join(".skep"))?;
     std::fs::write(shell.directory.join(".skep/dev.json"), dev.to_string())?;
-    let tenant = admin.one("tenant create moved").await?;
+    let tenant = admin.one("tenant create moved --plan starter").await?;
     let id = text(&tenant, "id")?;
     let grant = format!("--key-file .skep/dev.json credit grant {id} 500 --reason welcome");
     let costs = format!("--key-file .skep/dev.json billing costs {id}");
+    let close = format!("--key-file .skep/dev.json invoice close {id}");
     let old_key = format!("an-old-key-of-{id}");
     let line = serde_json::json!({"tenant": id, "name": "old", "api_key": old_key});
     std::fs::write(shell.directory.join("keys.jsonl"), line.to_string())?;
@@ -281,6 +282,7 @@ async fn key_files(shell: &Shell<'_>, admin: &Shell<'_>) -> Result<()> {
         ("--key-file .skep/dev.json audit list --cluster --path /v1/tenants", 0, "/v1/tenants"),
         (&*grant, 0, "welcome"),
         (&*costs, 0, "period"),
+        (&*close, 0, "period"),
         ("--key-file .skep/dev.json scan good", 0, "\"doc_id\":\"good\""),
         ("--key-file printed.json model list", 0, "[]"),
         ("--key-file printed.json job list", 1, "name it with --tenant"),

@@ -124,7 +124,8 @@ pub enum BillingCommand {
 }
 
 pub async fn invoice(command: InvoiceCommand, context: &Context) -> Result<(), Failure> {
-    let client = context.client()?;
+    let is_closing = matches!(command, InvoiceCommand::Close { .. });
+    let client = if is_closing { context.for_operator().client()? } else { context.client()? };
     let output = context.output;
     let invoice = match command {
         InvoiceCommand::List => {

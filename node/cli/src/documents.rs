@@ -201,6 +201,11 @@ pub async fn run(mut command: Command, context: &Context) -> Result<(), Failure>
         }
         Command::Text { id, number } => {
             let text = client.document(&id, number).await?.body.text.unwrap_or_default();
+            if text.trim().is_empty() {
+                output.note(
+                    "the text is empty; `skep documents unread` lists scans that wait for OCR",
+                );
+            }
             let mut stdout = std::io::stdout();
             let text =
                 if stdout.is_terminal() { printable(&text.replace("\r\n", "\n")) } else { text };

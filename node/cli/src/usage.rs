@@ -1,8 +1,7 @@
 //! `skep usage`: what a tenant has used, by month and by day.
 
 use client::Client;
-use client::usage::{Usage, UsageDays};
-use protocol::billing::CURRENCY;
+use client::usage::{MeteredUsage, UsageDays};
 
 use crate::Context;
 use crate::failure::Failure;
@@ -36,7 +35,7 @@ enum Command {
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let client = context.client()?;
     match args.command {
-        None => print(&client.usage_of(&args.period).await?.body, context.output),
+        None => print(&client.metered_usage(&args.period).await?.body, context.output),
         Some(Command::ServiceLevel) => {
             let level = client.service_level(&args.period).await?.body;
             context.output.items(&[&level], &["period", "requests", "errors", "availability"])?;
@@ -55,23 +54,27 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
 }
 
-fn print(usage: &Usage, output: Output) -> Result<(), Failure> {
+fn print(usage: &MeteredUsage, output: Output) -> Result<(), Failure> {
     if output.is_json() {
         return Ok(output.json(usage)?);
     }
     let left = |left: u64| left.to_string();
-    let cost = usage.cost.as_ref();
-    let currency = Currency(cost.map_or(CURRENCY, |cost| cost.currency.as_str()).to_owned());
+    let currency = Currency(usage.cost.currency.clone());
     let row = vec![
         usage.total_calls.to_string(),
         usage.documents_scanned.to_string(),
         usage.documents_cached.to_string(),
         usage.tokens_processed.to_string(),
-        currency.amount(cost.map_or(0, |cost| cost.amount_minor.unsigned_abs())),
+        currency.amount(usage.cost.amount_minor),
         usage.quota_remaining.map_or_else(|| "unlimited".to_owned(), left),
     ];
     let header = ["CALLS", "DOCUMENTS", "CACHED", "WORDS", currency.0.as_str(), "DOCUMENTS LEFT"];
-    Ok(output.table(&header, vec![row])?)
+    output.table(&header, vec![row])?;
+    let used = usage.meters.iter().filter(|(_, count)| **count > 0);
+    for (meter, count) in used {
+        output.note(&format!("{meter}: {count}"));
+    }
+    Ok(())
 }
 
 async fn print_days(days: &UsageDays, client: &Client, output: Output) -> Result<(), Failure> {

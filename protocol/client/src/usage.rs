@@ -1,6 +1,6 @@
 //! Usage of a tenant. It includes every acknowledged request.
 
-pub use api::usage::{Day, UsageDays};
+pub use api::usage::{Day, Usage as MeteredUsage, UsageDays};
 use serde::{Deserialize, Serialize};
 
 use crate::{Answer, Call, Client, ClientError};
@@ -38,6 +38,11 @@ impl Client {
 
     /// Usage of `current_month`, `last_month` or `ytd`.
     pub async fn usage_of(&self, period: &str) -> Result<Answer<Usage>, ClientError> {
+        self.json(Call::get("/v1/usage").query("period", Some(period))).await
+    }
+
+    /// [`Self::usage_of`], with the count of each meter.
+    pub async fn metered_usage(&self, period: &str) -> Result<Answer<MeteredUsage>, ClientError> {
         self.json(Call::get("/v1/usage").query("period", Some(period))).await
     }
 

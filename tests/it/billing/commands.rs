@@ -64,6 +64,8 @@ async fn commands_and_facades_show_yen_and_leave_out_a_void_invoice() {
         let number = text(&invoice, "number")?;
         let rows = [
             ("usage -o table", 0, "JPY"),
+            ("usage -o table", 0, "documents: 10"),
+            ("usage -o json", 0, r#""documents":10"#),
             ("usage days -o table", 0, "500.00"),
             ("invoice list -o table", 0, number.as_str()),
             ("account show -o table", 0, "550 JPY"),
