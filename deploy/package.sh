@@ -31,7 +31,7 @@ python3 node/docs/book.py copy "$stage/$name/docs"
 add deploy/package README.txt
 add protocol/sdk examples
 # The manual names these files.
-add . deploy/{audit,grafana,helm,kubernetes,pipelines,plans,systemd} deploy/prometheus/skep.rules.yaml
+add . deploy/{audit,grafana,helm,kubernetes,pipelines,plans,prometheus,systemd}
 
 # Root unpacks the package and another user runs it, so the modes may not depend on the mask of the build.
 tar --create --gzip --owner 0 --group 0 --mode u=rwX,go=rX --file "$output/$name.tar.gz" --directory "$stage" "$name"

@@ -46,7 +46,7 @@ def register(operator: Skep, domain: str, password: str) -> None:
     """Makes the tenant and its first user. Only this step needs the operator key."""
     # A domain and an address are unique, so a second run gets conflicts and makes nothing.
     with suppress(ConflictError):
-        operator.tenants.create(name=domain, domain=domain)
+        operator.tenants.create(name=domain, domain=domain, plan="starter")
     tenant = next(it for it in operator.tenants.list(query=domain) if it.domain == domain)
     users = operator.with_options(tenant=tenant.id).users
     with suppress(ConflictError):

@@ -43,7 +43,7 @@ async function main(): Promise<void> {
 /** Makes the tenant and its first user. Only this step needs the operator key. */
 async function register(operator: Skep, domain: string, password: string): Promise<void> {
   // A domain and an address are unique, so a second run gets conflicts and makes nothing.
-  await operator.tenants.create({ name: domain, domain }).catch(ignoreConflict);
+  await operator.tenants.create({ name: domain, domain, plan: 'starter' }).catch(ignoreConflict);
   for await (const tenant of operator.tenants.list({ query: domain })) {
     if (tenant.domain !== domain) continue;
     const user = { email: `office@${domain}`, password, role: 'editor' };
