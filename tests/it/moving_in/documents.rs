@@ -20,7 +20,7 @@ async fn the_facades_take_and_show_an_old_id() {
         let patch = async |target: &str, body: Value| {
             call(cluster, 2, &key, "PATCH", target, Some(&body)).await?.ok(200)
         };
-        let lease = json!({"external_id": OLD, "text": "The rent is due."});
+        let lease = json!({"external_id": format!("old-id:{OLD}"), "text": "The rent is due."});
         let new = call(cluster, 0, &key, "POST", "/v1/documents", Some(&lease)).await?.ok(201)?;
         let url = format!("/redline/documents/{OLD}");
         let shown = json!([
@@ -57,7 +57,7 @@ async fn an_old_id_names_no_hidden_document_and_none_of_another_tenant() {
     on_shared_nodes(async |cluster| {
         let key = unlimited_account(cluster, "hides").await?.key;
         let other = unlimited_account(cluster, "other").await?.key;
-        let lease = json!({"external_id": OLD, "text": "The rent is due.", "restricted": true});
+        let lease = json!({"external_id": format!("old-id:{OLD}"), "text": "The rent is due.", "restricted": true});
         call(cluster, 0, &key, "POST", "/v1/documents", Some(&lease)).await?.ok(201)?;
         let viewer = json!({"role": "viewer"});
         call(cluster, 0, &key, "PUT", "/v1/users/reader", Some(&viewer)).await?.ok(200)?;
@@ -66,6 +66,18 @@ async fn an_old_id_names_no_hidden_document_and_none_of_another_tenant() {
             call(cluster, 1, &caller, "GET", &url, None).await?.problem(404, "not_found")?;
         }
         call(cluster, 1, &key, "GET", &url, None).await?.ok(200).map(drop)
+    })
+    .await;
+}
+
+#[tier::api]
+async fn an_external_id_without_the_mark_is_no_old_id() {
+    on_shared_nodes(async |cluster| {
+        let key = unlimited_account(cluster, "unmarked").await?.key;
+        let lease = json!({"external_id": OLD, "text": "The rent is due."});
+        let new = call(cluster, 0, &key, "POST", "/v1/documents", Some(&lease)).await?.ok(201)?;
+        let listed = call(cluster, 1, &key, "GET", "/redline/documents", None).await?.ok(200)?;
+        same("ids", listed, json!([new["id"]]))
     })
     .await;
 }

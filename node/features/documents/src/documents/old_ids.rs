@@ -1,4 +1,4 @@
-//! The ids that documents had in another system, for its facade: external ids outside of any collection.
+//! The ids that documents had in another system, for its facade: marked external ids outside of any collection.
 
 use protocol::documents::{Document, ExternalId};
 use protocol::id::DocumentId;
@@ -9,6 +9,9 @@ use web::query::Consistency;
 
 use super::store::stored_document;
 
+/// Marks an old id, so that the facades keep showing the id of skep for all other documents.
+const PREFIX: &str = "old-id:";
+
 /// The document that an id or an old id names. The old id of a hidden document names none.
 pub async fn find<const S: u8>(
     app: &App,
@@ -18,7 +21,7 @@ pub async fn find<const S: u8>(
     if let Ok(id) = DocumentId::parse(name) {
         return Ok(Some(id));
     }
-    let key = ExternalId::record(None, name).key;
+    let key = ExternalId::record(None, &format!("{PREFIX}{name}")).key;
     let Some((entry, _)) = app.find::<ExternalId>(caller.tenant, key).await? else {
         return Ok(None);
     };
@@ -39,15 +42,10 @@ pub async fn resolve<const S: u8>(
     find(app, caller, name).await?.ok_or_else(Problem::not_found)
 }
 
-/// The id in a list. Only a UUID is taken for an old id, because other external ids, such as paths, do not fit a URL.
+/// The id in a list: the old one, if the document has one.
 #[must_use]
 pub fn listed(document: &Document) -> String {
-    let old =
-        document.external_id.clone().filter(|id| document.collection.is_none() && is_uuid(id));
-    old.unwrap_or_else(|| document.id.to_string())
-}
-
-fn is_uuid(text: &str) -> bool {
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
+    let external = document.external_id.as_deref().filter(|_| document.collection.is_none());
+    let old = external.and_then(|id| id.strip_prefix(PREFIX));
+    old.map_or_else(|| document.id.to_string(), str::to_owned)
 }
