@@ -7,7 +7,7 @@ output="$(realpath "${1:-.}")"
 binary="${SKEP_BIN:+$(realpath "$SKEP_BIN")}"
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The build takes an hour, so a missing tool must show before it.
-hash cargo npm unzip
+hash cargo npm strip unzip
 python3 -m pip --version >/dev/null
 
 if [ -z "$binary" ]; then

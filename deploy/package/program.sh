@@ -9,6 +9,8 @@ sources="${CARGO_HOME:-$HOME/.cargo}/registry/src"
 licences="$folder/third-party"
 
 install -D -m 755 "$binary" "$folder/skep"
+# The line tables are two thirds of the file. The names of functions stay, for backtraces and profiles.
+strip --strip-debug "$folder/skep"
 deploy/package/onnxruntime.sh "$folder"
 cp LICENSE-APACHE LICENSE-MIT "$folder"
 
