@@ -33,6 +33,8 @@ class Package(Stage):
         eventually(lambda: run("curl", "-fsS", "--noproxy", "*", f"http://{http}/readyz"))
         log = self.home / "data/log/skep.log"
         eventually(lambda: self.assertIn('"engine":"ort"', log.read_text()))
+        # The fast detector takes over three times as long on ONNX Runtime.
+        self.assertIn("docrisk on rten", run("curl", "-fsS", "--noproxy", "*", f"http://{http}/readyz"))
 
     def test_both_engines_give_the_same_evaluation(self):
         alone = self.home / "skep"

@@ -39,7 +39,8 @@ pub(super) trait Engine: Send + Sync {
     fn slot(&self) -> Result<Box<dyn Engine>, LoadError>;
 }
 
-/// Makes the engine that was asked for. One log line says which it is and why.
+/// Makes the engine of the built-in model. Unless ONNX Runtime is demanded, that is the embedded one, which adds the
+/// weights up in place and so takes under a third of the time. One log line names the engine of installed models.
 pub(super) fn choose(
     choice: EngineChoice,
     configured: Option<&Path>,
@@ -48,14 +49,16 @@ pub(super) fn choose(
     if choice == EngineChoice::Rten {
         return rten_because(model, "it is configured");
     }
-    match ort::OrtEngine::load(model, &library::candidates(configured)) {
-        Ok(engine) => {
-            tracing::info!(engine = "ort", version = engine.version(), library = %engine.library().display(), "inference engine");
-            Ok(Box::new(engine))
-        }
-        Err(error) if choice == EngineChoice::Ort => Err(error),
-        Err(error) => rten_because(model, &error.to_string()),
+    let runtime = match ort::runtime(&library::candidates(configured)) {
+        Ok(runtime) => runtime,
+        Err(error) if choice == EngineChoice::Ort => return Err(error),
+        Err(error) => return rten_because(model, &error.to_string()),
+    };
+    tracing::info!(engine = "ort", version = &*runtime.version, library = %runtime.path.display(), "inference engine");
+    if choice == EngineChoice::Ort {
+        return Ok(Box::new(ort::OrtEngine::open(runtime, model)?));
     }
+    Ok(Box::new(rten::RtenEngine::load(model)?))
 }
 
 fn rten_because(model: &'static [u8], reason: &str) -> Result<Box<dyn Engine>, LoadError> {

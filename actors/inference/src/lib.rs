@@ -58,7 +58,7 @@ pub const CODE_HASH: &str = env!("CODE_HASH");
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EngineChoice {
-    /// ONNX Runtime when its library is found and works, otherwise rten.
+    /// ONNX Runtime for installed models if its library works. rten otherwise, and for the built-in model.
     #[default]
     Auto,
     /// ONNX Runtime, or the load fails.

@@ -165,10 +165,11 @@ fn a_missing_or_corrupt_library_is_named_or_replaced() {
     for path in [corrupt, missing] {
         let options = Options { library: Some(path.clone()), ..Options::default() };
         let auto = Scanner::load(EngineChoice::Auto, options.clone()).unwrap();
+        assert_eq!(auto.identity().engine, "rten");
         if std::env::var_os("ORT_DYLIB_PATH").is_some() {
-            assert_eq!(auto.identity().engine, "ort", "the next path of the search serves");
+            let ort = Scanner::load(EngineChoice::Ort, options).unwrap();
+            assert_eq!(ort.identity().engine, "ort", "the next path of the search serves");
         } else {
-            assert_eq!(auto.identity().engine, "rten");
             let error = Scanner::load(EngineChoice::Ort, options).unwrap_err().to_string();
             assert!(error.contains(path.to_str().unwrap()), "{error}");
         }

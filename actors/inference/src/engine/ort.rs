@@ -32,8 +32,8 @@ static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);
 #[derive(Clone)]
 pub(super) struct Runtime {
     environment: Environment,
-    path: PathBuf,
-    version: Arc<str>,
+    pub(super) path: PathBuf,
+    pub(super) version: Arc<str>,
 }
 
 /// Runs the built-in model in one session of ONNX Runtime.
@@ -44,19 +44,7 @@ pub(super) struct OrtEngine {
 }
 
 impl OrtEngine {
-    /// The first candidate that exists and loads. The error of the last one that exists otherwise.
-    pub(super) fn load(
-        model: &'static [u8],
-        candidates: &[PathBuf],
-    ) -> Result<OrtEngine, LoadError> {
-        OrtEngine::open(runtime(candidates)?, model)
-    }
-
-    pub(super) fn library(&self) -> &Path {
-        &self.runtime.path
-    }
-
-    fn open(runtime: Runtime, model: &'static [u8]) -> Result<OrtEngine, LoadError> {
+    pub(super) fn open(runtime: Runtime, model: &'static [u8]) -> Result<OrtEngine, LoadError> {
         let session = session(&runtime.environment, model)
             .map_err(|error| LoadError::Model { engine: NAME, reason: error.to_string() })?;
         Ok(OrtEngine { runtime, model, session: Mutex::new(session) })
@@ -149,6 +137,7 @@ fn session(environment: &Environment, model: &[u8]) -> ort::Result<Session> {
         .commit_from_memory(model)
 }
 
+/// The first candidate that exists and loads. The error of the last one that exists otherwise.
 pub(super) fn runtime(candidates: &[PathBuf]) -> Result<Runtime, LoadError> {
     let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
     let mut last = LoadError::LibraryMissing { searched: listed(candidates) };
@@ -204,7 +193,7 @@ mod tests {
     #[test]
     fn a_missing_library_names_every_path_searched() {
         let paths = [PathBuf::from("/nowhere/a.so"), PathBuf::from("/nowhere/b.so")];
-        let error = OrtEngine::load(model::BYTES, &paths).err().map(|error| error.to_string());
+        let error = runtime(&paths).err().map(|error| error.to_string());
         assert_eq!(
             error.as_deref(),
             Some("libonnxruntime was not found; searched: /nowhere/a.so, /nowhere/b.so")

@@ -68,7 +68,10 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let texts: Vec<&str> = documents.iter().map(|document| document.text.as_str()).collect();
     let retrained = args.weights.as_deref().map(weights).transpose()?;
     let options = Options { retrained, ..Options::default() };
-    let scanner = Scanner::load(EngineChoice::Auto, options).map_err(failed)?;
+    // ONNX Runtime comes first, because operators check their installation of it with this command.
+    let scanner = Scanner::load(EngineChoice::Ort, options.clone())
+        .or_else(|_| Scanner::load(EngineChoice::Rten, options))
+        .map_err(failed)?;
     let identity = scanner.identity();
     let name = match args.bundle.as_ref().or(args.weights.as_ref()) {
         Some(file) => file.display().to_string(),
