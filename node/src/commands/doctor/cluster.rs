@@ -129,8 +129,10 @@ fn well(view: &ClusterView, about: ProblemTopic) -> String {
         ProblemTopic::Network
         | ProblemTopic::Time
         | ProblemTopic::Encryption
-        | ProblemTopic::Mail
-        | ProblemTopic::Backups => "no node reports a fault".to_owned(),
+        | ProblemTopic::Mail => "no node reports a fault".to_owned(),
+        ProblemTopic::Backups => {
+            "no node reports a fault; `skep cluster backups` shows whether any exist".to_owned()
+        }
         ProblemTopic::Versions => {
             let version = view.nodes.first().map_or("none", |node| &node.version);
             format!("{version} everywhere, protocol version {}", view.wire)
