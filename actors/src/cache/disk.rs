@@ -332,6 +332,15 @@ mod tests {
         store.put(&key(number), &entry(1, 5, "x")).unwrap();
     }
 
+    /// Like the end of a process. Threads of sled may keep the lock on its file after a drop, so a copy replaces it.
+    fn close(store: Store) {
+        let file = path(&store.dir, store.newer.0).join("db");
+        drop(store);
+        let bytes = std::fs::read(&file).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        std::fs::write(file, bytes).unwrap();
+    }
+
     #[test]
     fn a_stored_result_survives_a_restart_under_its_own_name_only() {
         let dir = tempfile::tempdir().unwrap();
@@ -339,7 +348,7 @@ mod tests {
         put(&mut store, 1);
         let value = store.newer.1.get(key(1).0).unwrap().unwrap();
         store.newer.1.insert(key(2).0, value).unwrap();
-        drop(store);
+        close(store);
         let store = Store::open(dir.path(), 1 << 30, &keys()).unwrap();
         assert_eq!(store.get(&key(1)).unwrap(), Some(entry(1, 5, "x")));
         assert_eq!(store.get(&key(2)).unwrap(), None, "the value of another name");
@@ -370,7 +379,7 @@ mod tests {
             let dir = home.path().join("cache");
             let mut store = Store::open(&dir, 1 << 30, &keys()).unwrap();
             (0..2_000).for_each(|number| put(&mut store, number));
-            drop(store);
+            close(store);
             let file = dir.join(damage);
             let bytes = std::fs::read(&file).unwrap();
             std::fs::write(&file, bytes.iter().map(|byte| !byte).collect::<Vec<_>>()).unwrap();
