@@ -34,7 +34,7 @@ class Package(Stage):
         log = self.home / "data/log/skep.log"
         eventually(lambda: self.assertIn('"engine":"ort"', log.read_text()))
         # The fast detector takes over three times as long on ONNX Runtime.
-        self.assertIn("docrisk on rten", run("curl", "-fsS", "--noproxy", "*", f"http://{http}/readyz"))
+        self.assertIn("docrisk on rten", run("curl", "-fsS", "--noproxy", "*", f"http://{http}/readyz?verbose"))
 
     def test_both_engines_give_the_same_evaluation(self):
         alone = self.home / "skep"
