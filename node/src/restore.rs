@@ -344,7 +344,8 @@ fn create_identity(
         protocol: protocol::versions::ProtocolRange::SUPPORTED,
     };
     let plan = RestorePlan::from_map(map, cluster, cookie, registration, now);
-    let meta = plan.replica(GroupId::META)?;
+    let group = GroupId::META;
+    let meta = plan.replica(group).ok_or(GroupRestoreError::NoPlacement { group })?;
     let file = NodeFile::new(cluster, (plan.node, start_id), meta, cookie, true);
     Ok((plan, file))
 }

@@ -17,8 +17,9 @@ mod tests;
 
 pub use file::{FileError, FileSummary, StateReader, StateWriter, WriteError};
 pub use keys::BackupKeys;
-pub use restore::{GroupRestoreError, RestorePlan, RestoreTarget};
+pub use restore::{GroupRestoreError, RestoreTarget};
 pub use rows::{Head, Row, State, StateBuilder, Survey, Surveyed};
+pub use state::nodes::RestorePlan;
 
 /// Identifies the file of one group in one backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

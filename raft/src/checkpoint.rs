@@ -23,8 +23,6 @@ use crate::types::{LogId, SnapshotMeta, StoredMembership};
 pub(crate) use file::FileOptions;
 use file::{Failure, open_file};
 pub(crate) use reader::Reader;
-#[cfg(test)]
-pub(crate) use tests::MemoryFile;
 
 pub(crate) mod checkpointer;
 mod encrypted_pages;

@@ -1,5 +1,5 @@
-//! Raft replication: the write-ahead log of the node, its Raft groups, and the deterministic state machine that
-//! they replicate.
+//! Raft replication: the write-ahead log of the node, its Raft groups, and the checkpoints of the
+//! [`state_machine`] that they replicate.
 //!
 //! Only this crate uses openraft; its generic types appear only in [`types`].
 
@@ -22,7 +22,6 @@ mod proposer;
 pub mod recovery;
 pub mod space;
 mod staleness;
-pub mod state_machine;
 pub mod syncs;
 pub mod ticks;
 pub mod types;
@@ -34,3 +33,4 @@ pub use boxed::boxed;
 pub use checkpoint::checkpointer::CheckpointStats;
 pub use group::{Group, Leadership, ProposeError, ReadError};
 pub use node::NodeHost;
+pub use state as state_machine;

@@ -6,15 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{CRATES, identifiers, sources};
 
 /// Cycles that are left, as the crate and the modules in alphabetical order. Do not add to them.
-const CYCLES: [(&str, &str); 5] = [
+const CYCLES: [(&str, &str); 6] = [
     ("benches", "cpu_partition steal_time"),
     ("chaos", "audit checks scenarios workloads"),
     ("protocol", "audit command events idempotency nodes peer"),
     ("protocol", "jobs limits models"),
-    (
-        "raft",
-        "apply backup checkpoint group leader_contact log members network node placement proposer state_machine types",
-    ),
+    ("raft", "apply checkpoint leader_contact log network types"),
+    ("raft", "backup group members node proposer"),
 ];
 
 /// For each module, the modules that it imports.

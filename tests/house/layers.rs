@@ -4,7 +4,7 @@
 use super::{CRATES, dependencies, identifiers, manifest, none, sources};
 
 /// Libraries that a crate must not use, because they belong to the layers above it.
-const KEPT_OUT: [(&str, &[&str]); 14] = [
+const KEPT_OUT: [(&str, &[&str]); 15] = [
     (
         "protocol",
         &["tokio", "axum", "hyper", "reqwest", "ractor", "openraft", "raft", "actors", "api"],
@@ -24,6 +24,7 @@ const KEPT_OUT: [(&str, &[&str]); 14] = [
             "api",
         ],
     ),
+    ("raft/state", &["openraft", "tokio", "redb", "axum", "ractor", "raft", "actors", "api"]),
     ("actors", &["axum", "hyper", "openraft", "ort", "rten", "tokenizers"]),
     (
         "actors/inference",

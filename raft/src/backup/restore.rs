@@ -4,17 +4,16 @@
 //! old nodes cannot be confused with those of new nodes: for the owners, the old nodes are lost, and what they
 //! held expires.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use encryption::Keyring;
 use openraft::Membership;
 use protocol::codec::{self, CodecError};
-use protocol::nodes::{ClusterMap, Registration};
-use protocol::{ClusterId, Digest, GroupId, NodeId, ReplicaId, Time};
+use protocol::{Digest, GroupId};
 
-use super::State;
+use super::{RestorePlan, State};
 use crate::boxed;
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointHeader, FileOptions};
 use crate::log::log_id;
@@ -43,50 +42,6 @@ pub enum GroupRestoreError {
     Different { group: GroupId },
     #[error("the backup has no cluster map with group {group}")]
     NoPlacement { group: GroupId },
-}
-
-/// Ids and secrets of a new cluster of one node that is created from a backup.
-#[derive(Debug, Clone)]
-pub struct RestorePlan {
-    pub cluster: ClusterId,
-    /// Second factor of the actors' sessions. The pepper is kept, because API keys could not be verified without
-    /// it.
-    pub cookie: [u8; 32],
-    /// Preliminary registration of the node, until it has started.
-    pub registration: Registration,
-    pub at: Time,
-    pub node: NodeId,
-    /// Parts of models that the backup lacks. Their versions are removed: a node that cannot load an active version
-    /// is never ready.
-    pub missing_parts: BTreeSet<Digest>,
-    replicas: BTreeMap<GroupId, ReplicaId>,
-}
-
-impl RestorePlan {
-    /// Continues the ids of the cluster with this map.
-    #[must_use]
-    pub fn from_map(
-        map: &ClusterMap,
-        cluster: ClusterId,
-        cookie: [u8; 32],
-        registration: Registration,
-        at: Time,
-    ) -> Self {
-        let numbers = (map.next_replica..).map(ReplicaId);
-        let replicas = map.groups.keys().copied().zip(numbers).collect();
-        let node = NodeId(map.next_node);
-        Self { cluster, cookie, registration, at, node, missing_parts: BTreeSet::new(), replicas }
-    }
-
-    /// The node's replica of a group.
-    pub fn replica(&self, group: GroupId) -> Result<ReplicaId, GroupRestoreError> {
-        self.replicas.get(&group).copied().ok_or(GroupRestoreError::NoPlacement { group })
-    }
-
-    /// The replica of each group.
-    pub(crate) fn replicas(&self) -> &BTreeMap<GroupId, ReplicaId> {
-        &self.replicas
-    }
 }
 
 /// The log and the checkpoints of a data directory that is being created.
@@ -145,7 +100,7 @@ impl RestoreTarget {
         new: Option<(LogId, Box<StateMachine>)>,
         plan: &RestorePlan,
     ) -> Result<Box<StateMachine>, GroupRestoreError> {
-        let replica = plan.replica(group)?;
+        let replica = plan.replica(group).ok_or(GroupRestoreError::NoPlacement { group })?;
         let dir = self.checkpoints.clone();
         let plan = plan.clone();
         let options = FileOptions::with_keys(&self.keys);
@@ -184,7 +139,7 @@ fn write(
     mut machine: StateMachine,
     plan: &RestorePlan,
 ) -> Result<Digest, GroupRestoreError> {
-    let replica = plan.replica(group)?;
+    let replica = plan.replica(group).ok_or(GroupRestoreError::NoPlacement { group })?;
     if group.is_meta() {
         machine.nodes.reset_for_restore(plan);
         machine.events.reset_for_restore();

@@ -8,38 +8,18 @@ use protocol::{
     Command, CommandTime, Digest, Entry, Name, NodeId, Proposal, TenantId, Time, keys, tenants,
 };
 use redb::ReadableTable as _;
-use redb::backends::InMemoryBackend;
 use tempfile::TempDir;
 
 use super::file::HEAD;
 use super::staging::{IncomingSnapshots, ReceivedSnapshot, StagingError};
 use super::stream::SnapshotSource;
 use super::*;
-use crate::state_machine::base::Base;
 
 mod history;
+mod tables;
 
 const GROUP: GroupId = GroupId(3);
 const REPLICA: ReplicaId = ReplicaId(4);
-
-/// A checkpoint file without a disk.
-pub(crate) struct MemoryFile(Arc<Database>);
-
-impl Default for MemoryFile {
-    fn default() -> Self {
-        Self(Arc::new(Database::builder().create_with_backend(InMemoryBackend::new()).unwrap()))
-    }
-}
-
-impl MemoryFile {
-    pub(crate) fn write(&self, mut head: CheckpointHeader, rows: Vec<RowChange>) -> Arc<dyn Base> {
-        let mut slices = rows.chunks(9).map(<[_]>::to_vec);
-        file::write(&self.0, &mut head, || slices.next().unwrap_or_default()).unwrap();
-        let reader = Reader::open(Arc::clone(&self.0), Path::new("")).unwrap();
-        reader.verify().unwrap();
-        Arc::new(reader)
-    }
-}
 
 /// Test fixture: a state machine and the index of its last entry.
 struct World {
