@@ -274,7 +274,7 @@ fn quoted(cell: &str) -> Option<&str> {
 }
 
 /// Every page, as its path from the root and its text.
-pub(crate) fn pages() -> Vec<(String, String)> {
+fn pages() -> Vec<(String, String)> {
     let mut paths: Vec<String> = OTHER_PAGES.into_iter().map(str::to_owned).collect();
     let manual = pages_below(&root().join("node/docs"));
     paths.extend(manual.iter().map(|page| format!("node/docs/{page}")));

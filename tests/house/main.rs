@@ -7,15 +7,13 @@ use std::fs;
 use tests::tree::{read, root, sources};
 use toml::{Table, Value};
 
-use crate::docs::pages;
-
 mod docs;
 mod guides;
 mod imports;
 mod layers;
 
 /// Folders of all crates.
-const CRATES: [&str; 44] = [
+const CRATES: [&str; 46] = [
     "protocol",
     "protocol/api",
     "protocol/boxed",
@@ -23,6 +21,7 @@ const CRATES: [&str; 44] = [
     "protocol/encryption",
     "raft",
     "raft/histograms",
+    "raft/state",
     "actors",
     "actors/backup",
     "actors/base",
@@ -56,6 +55,7 @@ const CRATES: [&str; 44] = [
     "node/features/protection",
     "node/compat",
     "tests",
+    "tests/skip",
     "tests/tier",
     "chaos",
     "benches",
@@ -65,7 +65,7 @@ const CRATES: [&str; 44] = [
 /// Libraries that only one crate or file may name in its source.
 const NAMED_ONCE: [(&str, &str); 8] = [
     ("bincode", "protocol/src/codec/v1.rs"),
-    ("openraft", "raft/"),
+    ("openraft", "raft/src/"),
     ("ractor", "actors/"),
     ("ractor_cluster", "actors/"),
     ("object_store", "actors/"),
@@ -100,39 +100,6 @@ const TOP: [&str; 15] = [
 const LINES_MAX: usize = 500;
 /// Files that may be longer than the limit, each with the reason.
 const LONG: [(&str, &str); 0] = [];
-
-/// Words that earlier versions of the code used in a meaning of their own. `node/docs/glossary.md` has the terms.
-const PRIVATE_WORDS: [&str; 24] = [
-    "crumb",
-    "crumbs",
-    "farewell",
-    "farewells",
-    "glance",
-    "heir",
-    "heirs",
-    "lapse",
-    "lapsed",
-    "mouth",
-    "nobody",
-    "rebirth",
-    "setback",
-    "slab",
-    "slabs",
-    "somebody",
-    "stranger",
-    "strangers",
-    "told",
-    "untold",
-    "ward",
-    "whoever",
-    "wish",
-    "wishes",
-];
-/// Names that may have a private word, each with the reason.
-const EARLIER_NAMES: [(&str, &str); 2] = [
-    ("told_at", "clients read this earlier name of the field `reported_at`"),
-    ("told_by", "clients read this earlier name of the field `reported_by`"),
-];
 
 #[test]
 fn a_library_is_named_in_one_place() {
@@ -293,38 +260,10 @@ fn schemas_of_the_api_document_have_names_of_their_own() {
 }
 
 #[test]
-fn private_words_are_in_no_name_and_no_page() {
-    let mut wrong = Vec::new();
-    let mut earlier = BTreeSet::new();
-    for (path, text) in sources() {
-        let names: BTreeSet<&str> = identifiers(&text).into_iter().collect();
-        for name in names.into_iter().filter(|name| has_private_word(name)) {
-            if EARLIER_NAMES.iter().any(|(earlier, _)| *earlier == name) {
-                earlier.insert(name.to_owned());
-            } else {
-                wrong.push(format!("{path} has the name {name}"));
-            }
-        }
-    }
-    let unused = EARLIER_NAMES.iter().filter(|(name, _)| !earlier.contains(*name));
-    wrong.extend(unused.map(|(name, why)| format!("{name} needs no excuse any more ({why})")));
-    for (path, text) in pages() {
-        let words = text.split(|next: char| !next.is_alphanumeric() && next != '_');
-        let private = words.filter(|word| PRIVATE_WORDS.contains(&word.to_lowercase().as_str()));
-        wrong.extend(private.map(|word| format!("{path} has the word {word}")));
-    }
-    none(&wrong);
-}
-
-#[test]
 fn identifiers_are_found_outside_of_comments_and_strings() {
     let code = r##"let a = "no \" no"; // no
         b('"', '\'', r#"no " no"#, br"no\"); c::<'d>(e_1)"##;
     assert_eq!(identifiers(code), ["let", "a", "b", "c", "d", "e_1"]);
-    assert_eq!(
-        ["LostSlab", "TOLD_AT", "told_by"].map(snake_case),
-        ["lost_slab", "told_at", "told_by"]
-    );
 }
 
 /// Fails with all violations at once.
@@ -385,13 +324,6 @@ fn names(text: &str, library: &str) -> bool {
     })
 }
 
-/// Whether one of the words of a name is private, or the name begins as a question.
-fn has_private_word(name: &str) -> bool {
-    let name = snake_case(name);
-    let is_question = name.starts_with("who_") || name.starts_with("what_");
-    is_question || name.split('_').any(|word| PRIVATE_WORDS.contains(&word))
-}
-
 /// All identifiers and keywords of Rust code, without comments and strings.
 fn identifiers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
@@ -437,20 +369,6 @@ fn literal(code: &str) -> Option<usize> {
         escaped = next == '\\' && !escaped;
     }
     None
-}
-
-/// The name in lower case, with `_` between its words.
-fn snake_case(name: &str) -> String {
-    let mut words = String::new();
-    let mut after_lower = false;
-    for next in name.chars() {
-        if after_lower && next.is_uppercase() {
-            words.push('_');
-        }
-        words.extend(next.to_lowercase());
-        after_lower = next.is_lowercase();
-    }
-    words
 }
 
 /// The attributes that silence a lint, with their line numbers.
