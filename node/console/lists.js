@@ -20,7 +20,22 @@ import { signal, useEffect, useRef, useState } from './vendor.js';
  */
 
 /** @type {Record<string, string>} */
-const LOOKS = { active: 'on', delivered: 'on', submitted: 'on', ready: 'on', released: 'on', completed: 'on', running: 'busy', pending: 'busy', learning: 'busy', failed: 'off', refused: 'off', quarantined: 'off', missed: 'off', confirmed: 'off' };
+const LOOKS = {
+  active: 'on',
+  delivered: 'on',
+  submitted: 'on',
+  ready: 'on',
+  released: 'on',
+  completed: 'on',
+  running: 'busy',
+  pending: 'busy',
+  learning: 'busy',
+  failed: 'off',
+  refused: 'off',
+  quarantined: 'off',
+  missed: 'off',
+  confirmed: 'off',
+};
 /** @param {string} status */
 export const state = (status) => html`<${State} is=${LOOKS[status] ?? 'wait'}>${status}<//>`;
 /** @param {string} text */
@@ -29,7 +44,11 @@ export const quiet = (text) => html`<span class="quiet">${text}</span>`;
 export const bad = (text) => text && html`<span class="bad">${text}</span>`;
 /** @param {number} seconds */
 export function every(seconds) {
-  const [size, unit] = /** @type {const} */ ([[86_400, 'day'], [3_600, 'hour'], [60, 'minute']]).find(([one]) => seconds % one === 0) ?? [1, 'second'];
+  const [size, unit] = /** @type {const} */ ([
+    [86_400, 'day'],
+    [3_600, 'hour'],
+    [60, 'minute'],
+  ]).find(([one]) => seconds % one === 0) ?? [1, 'second'];
   return seconds === size ? `every ${unit}` : `every ${seconds / size} ${unit}s`;
 }
 
@@ -46,7 +65,11 @@ export async function write(route, options, told) {
 
 /** The answer of a route, kept up to date. @type {(route: string, options: object, ms?: number) => Row} */
 export function useRoute(route, options, ms = 5_000) {
-  const data = useData((/** @type {AbortSignal} */ abort) => call(route, { ...options, abort }), [route, JSON.stringify(options)], ms);
+  const data = useData(
+    (/** @type {AbortSignal} */ abort) => call(route, { ...options, abort }),
+    [route, JSON.stringify(options)],
+    ms,
+  );
   const first = useRef(writes.value);
   useEffect(() => void (writes.value !== first.current && data.reload()), [writes.value]);
   return data;
@@ -59,9 +82,12 @@ export const act = (text, work, kind = 'button') =>
 /** @param {{ columns: Column[], rows: Row[] }} props */
 export const Table = ({ columns, rows }) => html`<table class="list steady">
   <thead><tr>${columns.map(([name, , kind]) => html`<th class=${kind}>${name || html`<span class="sr">Actions</span>`}</th>`)}</tr></thead>
-  <tbody>${rows.map((row) => html`<tr key=${row.id}>${columns.map(
-    ([name, cell, kind], i) => html`<td class=${kind} data-label=${i && name ? name : undefined}>${cell(row)}</td>`,
-  )}</tr>`)}</tbody></table>`;
+  <tbody>${rows.map(
+    (row) =>
+      html`<tr key=${row.id}>${columns.map(
+        ([name, cell, kind], i) => html`<td class=${kind} data-label=${i && name ? name : undefined}>${cell(row)}</td>`,
+      )}</tr>`,
+  )}</tbody></table>`;
 
 /** The pages of a route, newest first. @param {Listing} props */
 export function List({ route, path, query, columns, blank, ms }) {
@@ -73,18 +99,25 @@ export function List({ route, path, query, columns, blank, ms }) {
 }
 
 /** @param {{ back: unknown, next: unknown }} props */
-export const Pager = ({ back, next }) => (back || next) && html`<p class="row pages">
+export const Pager = ({ back, next }) =>
+  (back || next) &&
+  html`<p class="row pages">
   <button type="button" class="button" disabled=${!back} onClick=${back || null}>Back</button>
   <button type="button" class="button" disabled=${!next} onClick=${next || null}>Next</button></p>`;
 
 /** @param {{ parts?: Row[] }} props */
-export const Unread = ({ parts = [] }) => parts.length > 0 && html`<div class="wrong" role="alert"><h2>These parts were not read</h2>
+export const Unread = ({ parts = [] }) =>
+  parts.length > 0 &&
+  html`<div class="wrong" role="alert"><h2>These parts were not read</h2>
   <ul>${parts.map(({ part, reason }) => html`<li>${part}: ${reason}</li>`)}</ul></div>`;
 
 /** Shows the secret of an answer, after the dialog that asked for it has closed. @param {Row} made */
 export function showSecret(made) {
   const value = made.secret ?? made.callback_secret;
-  if (value) setTimeout(() => secret('Signing secret', 'The receiver checks each message with it. Store it now. It is shown only once.', value));
+  if (value)
+    setTimeout(() =>
+      secret('Signing secret', 'The receiver checks each message with it. Store it now. It is shown only once.', value),
+    );
 }
 
 /** The page of a kind: its list, and below `/ID` one of them with its history. @param {Kind} kind */
@@ -93,34 +126,40 @@ export function pageOf(kind) {
   const all = title.toLowerCase();
   /** @param {string} verb */
   const route = (verb) => verb + noun[0].toUpperCase() + noun.slice(1);
-  const create = () => ask(`New ${noun}`, form.fields(), {
-    act: 'Create',
-    command: `skep ${noun} create ${form.command}`,
-    done: async (/** @type {FormData} */ data) => showSecret(await write(route('create'), { body: form.body(data) }, `The ${noun} is created`)),
-  });
+  const create = () =>
+    ask(`New ${noun}`, form.fields(), {
+      act: 'Create',
+      command: `skep ${noun} create ${form.command}`,
+      done: async (/** @type {FormData} */ data) =>
+        showSecret(await write(route('create'), { body: form.body(data) }, `The ${noun} is created`)),
+    });
   /** @type {(one: Row, look?: string) => unknown} */
   const toggle = ({ id, status }, look) => {
-    if (status === 'paused') return act('Resume', () => write(route('resume'), { path: { id } }, `The ${noun} goes on`), look);
-    return status === 'active' && act('Pause', () => write(route('pause'), { path: { id } }, `The ${noun} is paused`), look);
+    if (status === 'paused')
+      return act('Resume', () => write(route('resume'), { path: { id } }, `The ${noun} goes on`), look);
+    return (
+      status === 'active' && act('Pause', () => write(route('pause'), { path: { id } }, `The ${noun} is paused`), look)
+    );
   };
   // The list replaces the page before the deletion is sent, because a reload of that page would then get 404.
   const deleted = signal('');
   /** @param {Row} one */
-  const remove = (one) => ask(`Delete this ${noun}?`, html`<p><b>${name(one)}</b> is deleted with its history. This cannot be undone.</p>`, {
-    act: `Delete the ${noun}`,
-    grave: true,
-    command: `skep ${noun} delete ${one.id}`,
-    done: async () => {
-      deleted.value = one.id;
-      try {
-        await write(route('delete'), { path: { id: one.id } });
-      } catch (error) {
-        deleted.value = '';
-        throw error;
-      }
-      location.hash = `#/${all}`;
-    },
-  });
+  const remove = (one) =>
+    ask(`Delete this ${noun}?`, html`<p><b>${name(one)}</b> is deleted with its history. This cannot be undone.</p>`, {
+      act: `Delete the ${noun}`,
+      grave: true,
+      command: `skep ${noun} delete ${one.id}`,
+      done: async () => {
+        deleted.value = one.id;
+        try {
+          await write(route('delete'), { path: { id: one.id } });
+        } catch (error) {
+          deleted.value = '';
+          throw error;
+        }
+        location.hash = `#/${all}`;
+      },
+    });
   /** @type {Column[]} */
   const listed = [
     [route(''), (one) => html`<a href=${`#/${all}/${one.id}`}>${name(one)}</a>`, 'wrap'],
@@ -138,15 +177,18 @@ export function pageOf(kind) {
       <${Loaded} data=${data}>${() => html`<${Facts} rows=${[...columns.map(([label, cell]) => [label, cell(one)]), ...kind.facts(one)]} />
         <section class="part"><h2>${kind.history(one).title}</h2><${List} path=${{ id }} ...${kind.history(one)} /></section>`}<//>`;
   };
-  return (/** @type {{ rest: string[] }} */ { rest: [id] }) => id && id !== deleted.value
-    ? html`<${One} id=${id} />`
-    : html`<${Head} title=${title} text=${text}>${act(`New ${noun}`, create, 'button main')}<//><${List} route=${all} columns=${listed} blank=${blank} />`;
+  return (/** @type {{ rest: string[] }} */ { rest: [id] }) =>
+    id && id !== deleted.value
+      ? html`<${One} id=${id} />`
+      : html`<${Head} title=${title} text=${text}>${act(`New ${noun}`, create, 'button main')}<//><${List} route=${all} columns=${listed} blank=${blank} />`;
 }
 
 /** The names of the newest uploads. Results of a job have only the id of their file. @returns {(id: string) => string | undefined} */
 export function useFileNames() {
   /** @type {Row} */
-  const { value } = useData((/** @type {AbortSignal} */ abort) => call('uploads', { abort, query: { order: 'desc', limit: 1000 } }));
+  const { value } = useData((/** @type {AbortSignal} */ abort) =>
+    call('uploads', { abort, query: { order: 'desc', limit: 1000 } }),
+  );
   const names = new Map(value?.data.map((/** @type {Row} */ file) => [file.file_id, file.name]));
   return (id) => names.get(id.split('#')[0])?.concat(id.replace(/^[^#]*/u, ''));
 }

@@ -36,9 +36,11 @@ export function Palette({ words: first, pages, themes, close }) {
   const label = isPlain() ? 'Go to a document or a page' : 'Go to a page, a document, a tenant or a job';
   return html`<input type="text" role="combobox" aria-expanded="true" aria-controls="found" aria-activedescendant=${`found-${at}`} autocomplete="off" autofocus
       aria-label=${label} placeholder=${label} value=${words} onKeyDown=${press} onInput=${type} />
-    <ul role="listbox" id="found" aria-label="Found" ref=${list}>${found.map((entry, i) => html`
+    <ul role="listbox" id="found" aria-label="Found" ref=${list}>${found.map(
+      (entry, i) => html`
       <li role="option" id=${`found-${i}`} aria-selected=${String(i === at)} onClick=${() => take(entry)}>
-        <bdi>${entry.text}</bdi><span>${entry.kind}</span></li>`)}</ul>`;
+        <bdi>${entry.text}</bdi><span>${entry.kind}</span></li>`,
+    )}</ul>`;
 }
 
 /** @param {string} words @param {Entry[]} pages @param {Entry[]} themes */
@@ -57,8 +59,11 @@ function useFound(words, pages, themes) {
     ...documents.map((one) => entryFor(titleOf(one), 'document', `documents/${one.id}`)),
     ...jobs.map((one) => entryFor(one.id, `job, ${one.status}`, `jobs/${one.id}`)),
     ...themes,
-  ].filter(({ text, kind }) => wanted.every((word) => `${text} ${kind}`.toLowerCase().includes(word))).slice(0, ENTRIES_MAX);
-  if (mayRead && words) found.push(entryFor(`Search for “${words}”`, 'search', `search/all/${encodeURIComponent(words)}`));
+  ]
+    .filter(({ text, kind }) => wanted.every((word) => `${text} ${kind}`.toLowerCase().includes(word)))
+    .slice(0, ENTRIES_MAX);
+  if (mayRead && words)
+    found.push(entryFor(`Search for “${words}”`, 'search', `search/all/${encodeURIComponent(words)}`));
   return found;
 }
 
@@ -66,7 +71,10 @@ function useFound(words, pages, themes) {
 function useRows(isAllowed, route, query) {
   const last = useRef([]);
   /** @type {Row} */
-  const { value } = useData((/** @type {AbortSignal} */ abort) => isAllowed && call(route, { abort, query }), [JSON.stringify(query)]);
+  const { value } = useData(
+    (/** @type {AbortSignal} */ abort) => isAllowed && call(route, { abort, query }),
+    [JSON.stringify(query)],
+  );
   last.current = value?.data ?? last.current;
   return last.current;
 }

@@ -25,7 +25,8 @@ const TECHNICAL = /\/v1\/|`|\b(?:skep [a-z]+|node|shard|protocol version|cursor)
 /** One or two sentences without a route, an id, a node or a command. @param {Row} problem @returns {string} */
 export function inPlainWords({ status, code, outcome, errors, detail }) {
   if (Object.hasOwn(BY_CODE, code)) return BY_CODE[code];
-  if (status >= 500 && outcome === 'unknown') return 'It is not certain that this was saved. Reload the page, and look before you repeat it.';
+  if (status >= 500 && outcome === 'unknown')
+    return 'It is not certain that this was saved. Reload the page, and look before you repeat it.';
   if (!status || status === 429 || status >= 500) return BUSY;
   const reasons = errors?.length ? errors.map(ofField) : [detail ?? ''];
   return reasons.map(sentenceOf).filter(Boolean).join(' ') || REFUSED;
@@ -40,7 +41,13 @@ function ofField({ pointer = '', detail }) {
 
 /** @param {string} reason */
 function sentenceOf(reason) {
-  const clauses = reason.replace(ID, '').split('; ').filter((clause) => !TECHNICAL.test(clause));
-  const text = clauses.join('; ').replace(/\b(?:the|this) tenant\b/gu, 'your organisation').trim();
+  const clauses = reason
+    .replace(ID, '')
+    .split('; ')
+    .filter((clause) => !TECHNICAL.test(clause));
+  const text = clauses
+    .join('; ')
+    .replace(/\b(?:the|this) tenant\b/gu, 'your organisation')
+    .trim();
   return text && `${text[0].toUpperCase()}${text.slice(1).replace(/\.$/u, '')}.`;
 }

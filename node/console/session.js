@@ -80,12 +80,20 @@ export class Tokens {
 
   /** Deletes the session, and signs out each tab that has it. */
   async end(why = '') {
-    const isDeleted = await call('deleteSession', { key: null, tokens: this, path: { id: this.id }, once: true, abort: AbortSignal.timeout(CALL_MS) }).then(
+    const isDeleted = await call('deleteSession', {
+      key: null,
+      tokens: this,
+      path: { id: this.id },
+      once: true,
+      abort: AbortSignal.timeout(CALL_MS),
+    }).then(
       () => true,
       (error) => [401, 404].includes(error.status),
     );
     this.#tell({ why: 'You signed out in another tab.' });
-    this.#leave(isDeleted ? why : 'This browser is signed out, but the session could not be deleted. End it on the page Account.');
+    this.#leave(
+      isDeleted ? why : 'This browser is signed out, but the session could not be deleted. End it on the page Account.',
+    );
   }
 
   close() {
@@ -173,7 +181,8 @@ export class Tokens {
     this.#pair = pair;
     for (const storage of /** @type {const} */ (['sessionStorage', 'localStorage'])) {
       const old = pairIn(storage);
-      if (old?.id === pair.id && old.turn < pair.turn) stored(() => globalThis[storage].setItem(KEY, JSON.stringify(pair)));
+      if (old?.id === pair.id && old.turn < pair.turn)
+        stored(() => globalThis[storage].setItem(KEY, JSON.stringify(pair)));
     }
   }
 }
@@ -183,7 +192,10 @@ export async function resume(text) {
   const own = stored(() => JSON.parse(text));
   if (!own?.id) throw over();
   // A second attempt must begin with the tokens that the first one has got.
-  const newest = [pairIn('sessionStorage'), pairIn('localStorage')].reduce((best, one) => (one && one.id === best?.id && one.turn > best.turn ? one : best), own);
+  const newest = [pairIn('sessionStorage'), pairIn('localStorage')].reduce(
+    (best, one) => (one && one.id === best?.id && one.turn > best.turn ? one : best),
+    own,
+  );
   await begin(new Tokens(/** @type {Pair} */ (newest)));
 }
 
@@ -226,7 +238,12 @@ const probe = () =>
 
 /** Sends a claimed refresh token, exactly once. @param {string} token */
 const exchange = (token) =>
-  call('refreshSession', { key: null, once: true, body: { refresh_token: token }, abort: AbortSignal.timeout(REFRESH_MS) }).catch(async (error) => {
+  call('refreshSession', {
+    key: null,
+    once: true,
+    body: { refresh_token: token },
+    abort: AbortSignal.timeout(REFRESH_MS),
+  }).catch(async (error) => {
     if (maySendAgain(error)) await release(token);
     throw error;
   });

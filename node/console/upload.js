@@ -11,7 +11,12 @@ export async function send(file) {
   try {
     // The page may connect only to its own node.
     const own = /\/(signed\/files\/.*)/u.exec(url);
-    if (!own) throw new Error(isPlain() ? 'Files cannot be uploaded in the browser here. Ask an admin.' : 'uploads go to an S3 bucket here; use the command line');
+    if (!own)
+      throw new Error(
+        isPlain()
+          ? 'Files cannot be uploaded in the browser here. Ask an admin.'
+          : 'uploads go to an S3 bucket here; use the command line',
+      );
     const answer = await fetch(new URL(own[1], ROOT), { method: 'PUT', headers, body: file });
     if (!answer.ok) throw new Problem({ status: answer.status, ...(await answer.json().catch(() => ({}))) });
   } catch (error) {

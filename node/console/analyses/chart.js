@@ -21,7 +21,9 @@ export function Chart({ name, points: given, band, children }) {
   const y = (value) => 79 - ((value - low) / (high - low || 1)) * 69;
   /** @param {'value' | 'expected'} key */
   const line = (key) => {
-    const places = points.flatMap(({ at, [key]: value }) => (value === null ? [] : `${x(at).toFixed(2)} ${y(value).toFixed(2)}`));
+    const places = points.flatMap(({ at, [key]: value }) =>
+      value === null ? [] : `${x(at).toFixed(2)} ${y(value).toFixed(2)}`,
+    );
     return places.length > 0 ? `M${places.join('L')}h0` : '';
   };
   const odd = points.filter(({ finding }) => finding);

@@ -7,7 +7,10 @@ import { meterName, price } from './words.js';
 /** @import { Column, Row } from '../lists.js' */
 /** @typedef {'quantity' | 'amount_micros'} Figure */
 
-const FIGURES = [['amount_micros', 'Cost'], ['quantity', 'Usage']];
+const FIGURES = [
+  ['amount_micros', 'Cost'],
+  ['quantity', 'Usage'],
+];
 /** A day with any usage stays visible beside a much larger one. */
 const HEIGHT_MIN = 0.04;
 
@@ -17,9 +20,12 @@ const sum = (rows, figure) => rows.reduce((all, row) => all + row[figure], 0);
 /** `id` is that of an invoice, or `upcoming`. @param {{ id: string, period: string }} props */
 export function Meters({ id, period }) {
   const usage = useRoute('invoiceUsage', { path: { id } });
-  return html`<section class="part meters"><h2>Usage and cost by meter</h2><${Loaded} data=${usage}>${(/** @type {Row} */ { data }) => (data.length > 0
-    ? html`<${ByMeter} rows=${data} period=${period} />`
-    : quiet('Nothing was used in this period.'))}<//></section>`;
+  return html`<section class="part meters"><h2>Usage and cost by meter</h2><${Loaded} data=${usage}>${(
+    /** @type {Row} */ { data },
+  ) =>
+    data.length > 0
+      ? html`<${ByMeter} rows=${data} period=${period} />`
+      : quiet('Nothing was used in this period.')}<//></section>`;
 }
 
 /** @param {{ rows: Row[], period: string }} props */
@@ -51,10 +57,17 @@ function Days({ rows, period, figure }) {
   const shown = figure === 'quantity' ? n : price;
   // After a change of the time zone, a day of the period may lie outside its month.
   const dates = [...new Set([...datesOf(period), ...rows.map((row) => row.date)])].sort();
-  const values = dates.map((date) => sum(rows.filter((row) => row.date === date), figure));
+  const values = dates.map((date) =>
+    sum(
+      rows.filter((row) => row.date === date),
+      figure,
+    ),
+  );
   const most = Math.max(...values);
-  return html`<div class="bins days" vars=${{ '--days': dates.length }}>${values.map((value, i) => html`
+  return html`<div class="bins days" vars=${{ '--days': dates.length }}>${values.map(
+    (value, i) => html`
     <span role="img" title=${`${dates[i]}: ${shown(value)}`} aria-label=${`${dates[i]}: ${shown(value)}`}>
-      <i vars=${{ '--h': value && Math.max(HEIGHT_MIN, value / most) }}></i></span>`)}</div>
+      <i vars=${{ '--h': value && Math.max(HEIGHT_MIN, value / most) }}></i></span>`,
+  )}</div>
     <p class="row between quiet small"><span>${dates[0]}</span><span>highest day: ${shown(most)}</span><span>${dates.at(-1)}</span></p>`;
 }

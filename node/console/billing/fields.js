@@ -24,16 +24,20 @@ export function amountOf(form, name = 'amount_minor') {
 }
 
 /** @param {Row} props */
-export const TextArea = ({ label, ...props }) => html`<label><span>${label}</span><textarea class="field" rows="3" ...${props} /></label>`;
+export const TextArea = ({ label, ...props }) =>
+  html`<label><span>${label}</span><textarea class="field" rows="3" ...${props} /></label>`;
 
 /** The fields of a seller or a buyer. @param {Row} party */
-export const partyFields = (party) => html`<${Field} label="Name" name="name" maxlength="200" defaultValue=${party.name} autofocus />
+export const partyFields = (
+  party,
+) => html`<${Field} label="Name" name="name" maxlength="200" defaultValue=${party.name} autofocus />
   <${TextArea} label="Postal address" name="address" maxlength="500" defaultValue=${party.address} />
   <div class="fields"><${Field} label="Tax number" name="tax_id" maxlength="64" defaultValue=${party.tax_id} />
     <${Address} required=${false} defaultValue=${party.email} /></div>`;
 
 /** @param {FormData} form */
-export const partyOf = (form) => Object.fromEntries(['name', 'address', 'tax_id', 'email'].map((name) => [name, textOf(form, name) ?? '']));
+export const partyOf = (form) =>
+  Object.fromEntries(['name', 'address', 'tax_id', 'email'].map((name) => [name, textOf(form, name) ?? '']));
 
 /** @param {Row} party */
 export function partyLines({ name, address, tax_id: taxId, email }) {

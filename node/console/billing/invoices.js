@@ -40,18 +40,22 @@ async function choosePlan(done) {
   const plans = (await call(session.value.operator ? 'plans' : 'offers')).data;
   /** @param {FormData} form */
   const nameOf = (form) => String(form.get('plan')).trim();
-  ask('Preview another plan', html`<p>The usage of this period is shown at the prices of that plan. Your plan stays as it is.</p>
+  ask(
+    'Preview another plan',
+    html`<p>The usage of this period is shown at the prices of that plan. Your plan stays as it is.</p>
     <${Field} label="Name of the plan" name="plan" list="plans" pattern=".*\\S.*" maxlength="200" autocomplete="off" required autofocus />
-    <datalist id="plans">${plans.map(({ name }) => html`<option value=${name} />`)}</datalist>`, {
-    act: 'Preview',
-    command: (/** @type {FormData} */ form) => `skep invoice upcoming --plan ${word(nameOf(form) || 'NAME')}`,
-    done: async (/** @type {FormData} */ form) => {
-      await call('upcomingInvoice', { query: { plan: nameOf(form) } }).catch((problem) => {
-        throw problem.status === 404 ? new Error('No plan on offer has this name.') : problem;
-      });
-      done(nameOf(form));
+    <datalist id="plans">${plans.map(({ name }) => html`<option value=${name} />`)}</datalist>`,
+    {
+      act: 'Preview',
+      command: (/** @type {FormData} */ form) => `skep invoice upcoming --plan ${word(nameOf(form) || 'NAME')}`,
+      done: async (/** @type {FormData} */ form) => {
+        await call('upcomingInvoice', { query: { plan: nameOf(form) } }).catch((problem) => {
+          throw problem.status === 404 ? new Error('No plan on offer has this name.') : problem;
+        });
+        done(nameOf(form));
+      },
     },
-  });
+  );
 }
 
 /** @param {{ plan: string, invoice: Row, close: () => void }} props */
@@ -66,7 +70,10 @@ function Preview({ plan, invoice, close }) {
 /** Credits would hide the difference between two plans. @param {Row} invoice */
 const subtotal = (invoice) => invoice.total.amount_minor + invoice.credit_minor;
 /** @param {number} minor */
-const difference = (minor) => (minor === 0 ? 'Both plans cost the same so far.' : `This is ${money(Math.abs(minor))} ${minor > 0 ? 'more' : 'less'} so far, before credits.`);
+const difference = (minor) =>
+  minor === 0
+    ? 'Both plans cost the same so far.'
+    : `This is ${money(Math.abs(minor))} ${minor > 0 ? 'more' : 'less'} so far, before credits.`;
 
 /** The page of one invoice. @param {{ id: string }} props */
 export function Invoice({ id }) {
@@ -124,7 +131,9 @@ function Line({ line: { meter, quantity, amount_minor: amount }, path }) {
 function LineDays({ path }) {
   const days = useRoute('lineUsage', { path });
   /** @type {Row} */
-  const keys = useData(async (/** @type {AbortSignal} */ abort) => (may('keys:read') ? (await call('keys', { abort, query: { limit: 1_000 } })).data : []));
+  const keys = useData(async (/** @type {AbortSignal} */ abort) =>
+    may('keys:read') ? (await call('keys', { abort, query: { limit: 1_000 } })).data : [],
+  );
   /** @param {number} id */
   const keyName = (id) => keys.value?.find((/** @type {Row} */ key) => key.key_id === id)?.name ?? `Key ${id}`;
   /** @type {Column[]} */

@@ -18,7 +18,11 @@ const CREDITS = [
 ];
 /** @type {Column[]} */
 const PAYMENTS = [
-  ['Order', (one) => (one.invoice ? html`<a href=${`#/billing/${one.invoice}`}>${one.order_id}</a>` : one.order_id), 'wrap'],
+  [
+    'Order',
+    (one) => (one.invoice ? html`<a href=${`#/billing/${one.invoice}`}>${one.order_id}</a>` : one.order_id),
+    'wrap',
+  ],
   ['Status', paymentStatus, 'words'],
   ['Begun', (one) => when(one.created_at), 'words'],
   ['Amount', (one) => money(one.amount_minor), 'num'],
@@ -26,7 +30,10 @@ const PAYMENTS = [
 ];
 
 /** @param {{ credits: Row }} props */
-export const Credits = ({ credits }) => html`<section class="part"><h2>Credits</h2><${Loaded} data=${credits}>${(/** @type {Row} */ { data, has_more: hasMore }) => html`
+export const Credits = ({ credits }) =>
+  html`<section class="part"><h2>Credits</h2><${Loaded} data=${credits}>${(
+    /** @type {Row} */ { data, has_more: hasMore },
+  ) => html`
   ${data.length > 0 ? html`<${Table} columns=${CREDITS} rows=${data} />` : quiet('There is no credit.')}
   ${hasMore && html`<p class="quiet pages">The list leaves out older credits. The balance counts them too.</p>`}`}<//></section>`;
 
@@ -43,12 +50,16 @@ export const payable = (account, minor) => Math.max(minor, account.payment_minor
 async function pay({ id, number, period, total, due_minor: due }) {
   const amount = payable(await call('account', { once: true }).catch(withoutBooks), due);
   const order = `invoice ${number ?? period}`;
-  ask(`Pay the ${order}`, html`<p>This begins a payment of <b>${money(amount)}</b>. The invoice is paid when the payment provider confirms it.</p>
-    ${amount > due && html`<p>The provider takes no smaller payment. The other ${money(amount - due)} counts toward your other or later invoices.</p>`}`, {
-    act: 'Begin the payment',
-    command: `skep payment create ${amount} --order-id ${word(order)} --invoice ${id}`,
-    done: () => beginPayment({ amount_minor: amount, currency: total.currency, order_id: order, invoice: id }),
-  });
+  ask(
+    `Pay the ${order}`,
+    html`<p>This begins a payment of <b>${money(amount)}</b>. The invoice is paid when the payment provider confirms it.</p>
+    ${amount > due && html`<p>The provider takes no smaller payment. The other ${money(amount - due)} counts toward your other or later invoices.</p>`}`,
+    {
+      act: 'Begin the payment',
+      command: `skep payment create ${amount} --order-id ${word(order)} --invoice ${id}`,
+      done: () => beginPayment({ amount_minor: amount, currency: total.currency, order_id: order, invoice: id }),
+    },
+  );
 }
 
 /** Shows the way to the provider, after the dialog that asked has closed. @param {object} body */
@@ -58,10 +69,17 @@ export async function beginPayment(body) {
 }
 
 /** @param {Row} payment */
-const showPayment = (payment) => ask('The payment has begun', html`<p>Pay ${money(payment.amount_minor)} by ${when(payment.expires_at)}.</p>
-  ${payment.url
-    ? html`<p>${pageLink(payment, 'button main')}</p>`
-    : html`<p>The provider of this cluster has no page for payments. Give it this id:</p><${Command} text=${payment.id} what="Payment id" />`}`);
+const showPayment = (payment) =>
+  ask(
+    'The payment has begun',
+    html`<p>Pay ${money(payment.amount_minor)} by ${when(payment.expires_at)}.</p>
+  ${
+    payment.url
+      ? html`<p>${pageLink(payment, 'button main')}</p>`
+      : html`<p>The provider of this cluster has no page for payments. Give it this id:</p><${Command} text=${payment.id} what="Payment id" />`
+  }`,
+  );
 
 /** The address comes from the provider, so only that of a web page becomes a link. A new tab would return without the session. @type {(payment: Row, kind?: string) => unknown} */
-export const pageLink = ({ url }, kind) => /^https?:/u.test(url) && html`<a class=${kind} href=${url} rel="noreferrer">Open the payment page</a>`;
+export const pageLink = ({ url }, kind) =>
+  /^https?:/u.test(url) && html`<a class=${kind} href=${url} rel="noreferrer">Open the payment page</a>`;

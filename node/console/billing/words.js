@@ -18,8 +18,24 @@ export const METERS = {
 /** @type {Record<string, string>} */
 const FEES = { base: 'Base fee, in days', allowance: 'Included units used before leaving' };
 /** @type {Record<string, string>} */
-const LOOKS = { paid: 'on', confirmed: 'on', active: 'on', open: 'busy', pending: 'busy', processing: 'busy', failed: 'off', overdue: 'off', past_due: 'off', unpaid: 'off' };
-const BALANCES = { open_minor: 'Open', overdue_minor: 'Overdue', processing_minor: 'Processing', prepaid_minor: 'Prepaid' };
+const LOOKS = {
+  paid: 'on',
+  confirmed: 'on',
+  active: 'on',
+  open: 'busy',
+  pending: 'busy',
+  processing: 'busy',
+  failed: 'off',
+  overdue: 'off',
+  past_due: 'off',
+  unpaid: 'off',
+};
+const BALANCES = {
+  open_minor: 'Open',
+  overdue_minor: 'Overdue',
+  processing_minor: 'Processing',
+  prepaid_minor: 'Prepaid',
+};
 
 /** @param {string} meter */
 export const meterName = (meter) => FEES[meter] ?? METERS[meter] ?? meter;
@@ -32,21 +48,31 @@ export const statusOf = ({ status }) => html`<${State} is=${LOOKS[status] ?? 'wa
 
 /** The status of a payment, with its failure, its refunds and its dispute. @param {Row} payment */
 export function paymentStatus({ status, failure, refunded_minor: refunded, dispute }) {
-  const notes = [status === 'failed' && failure?.replaceAll('_', ' '), refunded > 0 && `${money(refunded)} refunded`, dispute && `dispute ${dispute}`];
+  const notes = [
+    status === 'failed' && failure?.replaceAll('_', ' '),
+    refunded > 0 && `${money(refunded)} refunded`,
+    dispute && `dispute ${dispute}`,
+  ];
   return html`<div>${statusOf({ status })}${notes.filter(Boolean).map((note) => html`<div class="quiet small">${note}</div>`)}</div>`;
 }
 
 /** The figures of one customer or of all. @param {Row} sums */
-export const balances = (sums) => Object.entries(BALANCES).map(([field, name]) => html`<div><dt>${name}</dt><dd>${money(sums[field])}</dd></div>`);
+export const balances = (sums) =>
+  Object.entries(BALANCES).map(([field, name]) => html`<div><dt>${name}</dt><dd>${money(sums[field])}</dd></div>`);
 
 /** Whether a plan has any price. @param {Row} plan */
 export const isPaid = (plan) =>
-  plan.base_minor > 0 || plan.unit_price_micros > 0 || Object.values(plan.prices ?? {}).flatMap(({ tiers }) => tiers).some((tier) => tier.unit_micros > 0);
+  plan.base_minor > 0 ||
+  plan.unit_price_micros > 0 ||
+  Object.values(plan.prices ?? {})
+    .flatMap(({ tiers }) => tiers)
+    .some((tier) => tier.unit_micros > 0);
 
 /** The price of a meter in a plan, one step a line. The API counts the end of a tier after the included units. @param {Row} price */
 export function steps({ included, limit, tiers }) {
   /** @param {Row} tier */
-  const step = ({ up_to: end, unit_micros: micros }) => `${price(micros)} each${end === null ? '' : ` up to ${n(included + end)}`}`;
+  const step = ({ up_to: end, unit_micros: micros }) =>
+    `${price(micros)} each${end === null ? '' : ` up to ${n(included + end)}`}`;
   const paid = tiers.length > 0 ? [included > 0 && `${n(included)} included`, ...tiers.map(step)] : ['free'];
   return [...paid, limit !== null && `at most ${n(limit)}`].filter(Boolean).map((line) => html`<div>${line}</div>`);
 }

@@ -11,10 +11,19 @@ import { BookList } from './lists.js';
 /** @import { Row } from '../lists.js' */
 
 const CORRECTIONS = {
-  void: { act: 'Void', text: 'The invoice is no longer owed. Money and credits that have paid it go back to the balance.' },
+  void: {
+    act: 'Void',
+    text: 'The invoice is no longer owed. Money and credits that have paid it go back to the balance.',
+  },
   credit: { act: 'Credit', text: 'The customer owes this much less for the invoice.' },
-  payment: { act: 'Book a payment', text: 'For money that has come without the provider, such as a bank transfer. It pays open invoices, and the rest is prepaid.' },
-  refund: { act: 'Refund', text: 'Stripe sends back money that has come through it. Any other refund is only booked, and you send the money yourself.' },
+  payment: {
+    act: 'Book a payment',
+    text: 'For money that has come without the provider, such as a bank transfer. It pays open invoices, and the rest is prepaid.',
+  },
+  refund: {
+    act: 'Refund',
+    text: 'Stripe sends back money that has come through it. Any other refund is only booked, and you send the money yourself.',
+  },
 };
 
 /** @param {{ id: string }} props */
@@ -47,48 +56,70 @@ const facts = (one) => [
 async function change(customer) {
   // While the terms collect nothing, the account does not show an exemption, so the form must leave it as it is.
   const { collect } = await call('terms');
-  ask(`Next invoices of ${customer.name}`, html`${partyFields(customer.buyer)}<div class="fields">
+  ask(
+    `Next invoices of ${customer.name}`,
+    html`${partyFields(customer.buyer)}<div class="fields">
     <${Field} label="Tax rate, in %" name="tax_percent" type="number" min="0" max="100" step="0.0001" defaultValue=${String(customer.tax_percent)} required />
     <${Field} label="Note beside the tax" name="tax_note" maxlength="200" defaultValue=${customer.tax_note} /></div>
-    ${collect && html`<${Tick} label="Charge, remind and suspend this customer" name="collect" isOn=${customer.collect} />`}`, {
-    act: 'Save',
-    done: (/** @type {FormData} */ form) => {
-      const tax = { tax_percent: Number(form.get('tax_percent')), tax_note: form.get('tax_note') };
-      const body = { buyer: partyOf(form), ...tax, collect: collect ? form.has('collect') : undefined };
-      return write('changeCustomer', { path: { id: customer.tenant_id }, body }, 'The customer is saved');
+    ${collect && html`<${Tick} label="Charge, remind and suspend this customer" name="collect" isOn=${customer.collect} />`}`,
+    {
+      act: 'Save',
+      done: (/** @type {FormData} */ form) => {
+        const tax = { tax_percent: Number(form.get('tax_percent')), tax_note: form.get('tax_note') };
+        const body = { buyer: partyOf(form), ...tax, collect: collect ? form.has('collect') : undefined };
+        return write('changeCustomer', { path: { id: customer.tenant_id }, body }, 'The customer is saved');
+      },
     },
-  });
+  );
 }
 
 /** @param {Row} one */
 function invoiceActions(one) {
   const target = { tenant: one.tenant_id, name: one.number ?? one.period, invoice: one.id, left: one.due_minor };
-  return [one.status === 'open' && [action('payment', target), action('credit', target)], one.status !== 'void' && action('void', target)];
+  return [
+    one.status === 'open' && [action('payment', target), action('credit', target)],
+    one.status !== 'void' && action('void', target),
+  ];
 }
 
 /** @param {Row} one */
 function paymentActions(one) {
   const left = one.amount_minor - one.refunded_minor - one.lost_minor;
-  return one.status === 'confirmed' && left > 0 && action('refund', { tenant: one.tenant_id, name: one.order_id, payment: one.id, left });
+  return (
+    one.status === 'confirmed' &&
+    left > 0 &&
+    action('refund', { tenant: one.tenant_id, name: one.order_id, payment: one.id, left })
+  );
 }
 
 /** @typedef {{ tenant: string, name: string, invoice?: string, payment?: string, left?: number }} Target */
 
 /** @param {keyof CORRECTIONS} type @param {Target} target */
-const action = (type, target) => button(CORRECTIONS[type].act, () => correct(type, target), 'link', `${CORRECTIONS[type].act}: ${target.name}`);
+const action = (type, target) =>
+  button(CORRECTIONS[type].act, () => correct(type, target), 'link', `${CORRECTIONS[type].act}: ${target.name}`);
 
 /** @param {keyof CORRECTIONS} type @param {Target} target */
 function correct(type, { tenant, name, invoice, payment, left }) {
   const { act, text } = CORRECTIONS[type];
   const hasAmount = type !== 'void';
-  ask(`${act}: ${name}`, html`<p>${text} The entry stays in the books.</p>
+  ask(
+    `${act}: ${name}`,
+    html`<p>${text} The entry stays in the books.</p>
     ${hasAmount && html`<${Amount} label="Amount" amount=${left} min=${1} max=${type === 'payment' ? undefined : left} required />`}
-    <${Field} label="Reason, which the customer sees" name="reason" maxlength="200" required />`, {
-    act,
-    grave: type !== 'payment',
-    done: (/** @type {FormData} */ form) => {
-      const body = { type, invoice, payment, amount_minor: hasAmount ? amountOf(form) : undefined, reason: textOf(form, 'reason') };
-      return write('correct', { path: { id: tenant }, body }, 'The entry is booked');
+    <${Field} label="Reason, which the customer sees" name="reason" maxlength="200" required />`,
+    {
+      act,
+      grave: type !== 'payment',
+      done: (/** @type {FormData} */ form) => {
+        const body = {
+          type,
+          invoice,
+          payment,
+          amount_minor: hasAmount ? amountOf(form) : undefined,
+          reason: textOf(form, 'reason'),
+        };
+        return write('correct', { path: { id: tenant }, body }, 'The entry is booked');
+      },
     },
-  });
+  );
 }

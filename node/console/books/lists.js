@@ -14,11 +14,20 @@ export const BOOKS_MS = 30_000;
 export const amountColumn = (name, field) => [name, (one) => money(one[field]), 'num'];
 
 /** @type {Column} */
-const CUSTOMER = ['Customer', (one) => html`<a class="name" href=${`#/books/${one.tenant_id}`}>${one.tenant_name}</a>`, 'wrap'];
+const CUSTOMER = [
+  'Customer',
+  (one) => html`<a class="name" href=${`#/books/${one.tenant_id}`}>${one.tenant_name}</a>`,
+  'wrap',
+];
 /** By route. @type {Record<string, Column[]>} */
 const COLUMNS = {
   bookInvoices: [
-    ['Number', (one) => html`<button type="button" class="link" title="Download" onClick=${() => attempt(() => saveInvoice(one))}>${one.number ?? one.period}</button>`, 'wrap'],
+    [
+      'Number',
+      (one) =>
+        html`<button type="button" class="link" title="Download" onClick=${() => attempt(() => saveInvoice(one))}>${one.number ?? one.period}</button>`,
+      'wrap',
+    ],
     ['Status', (one) => statusOf(one.overdue ? { status: 'overdue' } : one)],
     ['Due date', (one) => one.due_at && day(one.due_at), 'words'],
     ['Total', (one) => money(one.subtotal_minor + one.tax_minor), 'num'],
@@ -48,7 +57,9 @@ const COLUMNS = {
 
 /** @param {{ title: string, route: string, query?: Row, actions?: (row: Row) => unknown }} props */
 export function BookList({ title, route, query, actions }) {
-  const columns = [!query?.customer && CUSTOMER, ...COLUMNS[route], actions && ['', actions, 'num words']].filter(Boolean);
+  const columns = [!query?.customer && CUSTOMER, ...COLUMNS[route], actions && ['', actions, 'num words']].filter(
+    Boolean,
+  );
   return html`<section class="part"><${Heading} title=${title} rows=${() => allRows(route, query)} />
     <${List} route=${route} query=${{ ...query, order: 'asc' }} columns=${columns} ms=${BOOKS_MS} blank=${quiet(`There are no ${title.toLowerCase()}.`)} /></section>`;
 }
@@ -58,7 +69,14 @@ export function Heading({ title, rows }) {
   const save = async () => {
     const all = await rows();
     const fields = Object.keys(all[0] ?? {});
-    download(`${title.toLowerCase().replaceAll(' ', '-')}.csv`, csv(fields, all.map((row) => fields.map((field) => row[field]))), 'text/csv');
+    download(
+      `${title.toLowerCase().replaceAll(' ', '-')}.csv`,
+      csv(
+        fields,
+        all.map((row) => fields.map((field) => row[field])),
+      ),
+      'text/csv',
+    );
   };
   return html`<div class="row"><h2>${title}</h2>
     <button type="button" class="button push" aria-label=${`Download CSV: ${title}`} onClick=${() => attempt(save)}>Download CSV</button></div>`;
@@ -78,6 +96,10 @@ async function allRows(route, query) {
 
 /** @param {Row} invoice */
 async function saveInvoice({ tenant_id: tenant, id, number }) {
-  const page = await call('bookInvoice', { path: { id: tenant, invoice: id }, raw: true, headers: { Accept: 'text/html' } });
+  const page = await call('bookInvoice', {
+    path: { id: tenant, invoice: id },
+    raw: true,
+    headers: { Accept: 'text/html' },
+  });
   download(`invoice-${number ?? id}.html`, await page.blob());
 }

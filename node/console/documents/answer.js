@@ -37,7 +37,8 @@ export function Answer({ query, scope, hasHits }) {
   if (checked && hasHits) return html`<${Cited} ...${checked} closest=${[]} corrections=${[]} />`;
   // An excerpt could show withheld text.
   const place = !checked?.withheld && checked?.citations[0];
-  if (checked) return html`<div class="beside"><div class="found whole"><${Cited} ...${checked} /></div>${place && html`<${Excerpt} place=${place} />`}</div>`;
+  if (checked)
+    return html`<div class="beside"><div class="found whole"><${Cited} ...${checked} /></div>${place && html`<${Excerpt} place=${place} />`}</div>`;
   if (!draft) return html`<${Pending} />`;
   return html`<p class="reply quiet" dir="auto" aria-busy="true">${draft}</p><p class="small quiet">This text is not checked yet.</p>`;
 }
@@ -46,27 +47,35 @@ export function Answer({ query, scope, hasHits }) {
 function Excerpt({ place }) {
   const content = useData((/** @type {AbortSignal} */ abort) => contentAt(place, abort)).value;
   if (!content) return null;
-  const { text, marks: [{ start, end }] } = content;
+  const {
+    text,
+    marks: [{ start, end }],
+  } = content;
   const span = { start: Math.max(0, start - CONTEXT_UNITS), end: Math.min(text.length, end + CONTEXT_UNITS) };
   return html`<div class="reader formatted">${span.start > 0 && '…'}${formatted(content, span)}${span.end < text.length && '…'}</div>`;
 }
 
 /** @type {(text: string, prose?: (text: string) => unknown) => unknown[]} */
-const withCode = (text, prose = String) => text.split(CODE).map((piece, i) => (i % 2 === 1 ? html`<code dir="ltr">${piece}</code>` : prose(piece)));
+const withCode = (text, prose = String) =>
+  text.split(CODE).map((piece, i) => (i % 2 === 1 ? html`<code dir="ltr">${piece}</code>` : prose(piece)));
 
 /** @param {Checked} checked */
 function Cited(checked) {
   const { id, answer, citations, unsupported, confidence, answered_by: writer, fallback, withheld, notice } = checked;
   // A language model writes the numbers of its passages into the text. Other answers are the cited sentences.
   const isWritten = writer === 'model';
-  const numberOf = (/** @type {Citation} */ citation) => (isWritten ? citation.source : citations.indexOf(citation) + 1);
+  const numberOf = (/** @type {Citation} */ citation) =>
+    isWritten ? citation.source : citations.indexOf(citation) + 1;
   // The style sheet draws the number, so that a copy of "EUR 180" does not become "EUR 1801".
   const link = (/** @type {Citation} */ citation) =>
     html`<a class="number" href=${placeOf(citation)} aria-label="Citation ${numberOf(citation)}" data-number=${numberOf(citation)}></a>`;
   // An index in code, such as `list[1]`, is no citation.
   const written = (/** @type {string} */ text) =>
     text.split(/(`[^`\n]+`|\[\^?\d+\])/u).map((piece, i) => {
-      const citation = i % 2 === 1 && piece.startsWith('[') && citations.find(({ source }) => source === Number(piece.replace(/\D/gu, '')));
+      const citation =
+        i % 2 === 1 &&
+        piece.startsWith('[') &&
+        citations.find(({ source }) => source === Number(piece.replace(/\D/gu, '')));
       return citation ? link(citation) : piece;
     });
   const quoted = () => {
@@ -84,11 +93,17 @@ function Cited(checked) {
   return html`<${Corrections} corrections=${checked.corrections} />
     <p class=${answer.includes('\n') ? 'reply multiline' : 'reply'} dir="auto" role="status">${refusal || (isWritten ? withCode(answer, written) : quoted())}</p>
     ${notice && !refusal && html`<p class="remarks" role="status">${notice.detail}</p>`}
-    ${citations.length > 0 && html`<div class="quota small quiet"><${Bar} thin label="Confidence ${percent}" parts=${[[confidence, 'used']]} />
-      <span>Confidence ${percent}. ${isWritten ? 'A language model wrote this.' : 'Quoted from the documents.'}</span></div>`}
+    ${
+      citations.length > 0 &&
+      html`<div class="quota small quiet"><${Bar} thin label="Confidence ${percent}" parts=${[[confidence, 'used']]} />
+      <span>Confidence ${percent}. ${isWritten ? 'A language model wrote this.' : 'Quoted from the documents.'}</span></div>`
+    }
     ${unsupported.map((claim) => html`<p class="warm">Not supported by the documents: <q>${claim}</q></p>`)}
-    ${withheld > 0 && html`<p class="warm">Passages left out, whole or in part, because a scan marks them: ${withheld}.
-      ${may('jobs:read') && !isPlain() && html` <a href="#/quarantine">Review the quarantine</a>`}</p>`}
+    ${
+      withheld > 0 &&
+      html`<p class="warm">Passages left out, whole or in part, because a scan marks them: ${withheld}.
+      ${may('jobs:read') && !isPlain() && html` <a href="#/quarantine">Review the quarantine</a>`}</p>`
+    }
     ${fallback && !isPlain() && html`<p class="small quiet">Answered without the model: ${fallback}</p>`}
     <${Sources} title="Citations" sources=${citations} numberOf=${numberOf} />
     <${Sources} title="Withheld sources" sources=${checked.withheld_sources} />
@@ -97,10 +112,12 @@ function Cited(checked) {
 }
 
 /** @param {{ title: string, sources?: (Place & { text?: string })[], numberOf?: (source: Place) => number }} props */
-const Sources = ({ title, sources = [], numberOf }) => sources.length > 0 && html`<section class="part"><h2>${title}</h2><ol class="citations">${sources.map(
-  (source) => html`<li>${numberOf && html`<span class="number" data-number=${numberOf(source)}></span>`}
+const Sources = ({ title, sources = [], numberOf }) =>
+  sources.length > 0 &&
+  html`<section class="part"><h2>${title}</h2><ol class="citations">${sources.map(
+    (source) => html`<li>${numberOf && html`<span class="number" data-number=${numberOf(source)}></span>`}
     <div>${linkTo(source)} ${detailsOf(source)}${source.text && html`<p dir="auto">${withCode(source.text)}</p>`}</div></li>`,
-)}</ol></section>`;
+  )}</ol></section>`;
 
 /** @param {{ id: string }} props */
 function Feedback({ id }) {
@@ -116,7 +133,13 @@ function Feedback({ id }) {
     rate(rating, new FormData(event.target).get('comment'));
   };
   return html`<form class="row part" onSubmit=${submit}>
-    <${Choice} label="Rating of the answer" options=${[['up', 'Helpful'], ['down', 'Not helpful']]} value=${rating} pick=${rate} />
-    ${rating && html`<input class="field find" name="comment" aria-label="Comment" placeholder="Comment" maxlength="2000" required />
-      <button class="button">Send the comment</button>`}</form>`;
+    <${Choice} label="Rating of the answer" options=${[
+      ['up', 'Helpful'],
+      ['down', 'Not helpful'],
+    ]} value=${rating} pick=${rate} />
+    ${
+      rating &&
+      html`<input class="field find" name="comment" aria-label="Comment" placeholder="Comment" maxlength="2000" required />
+      <button class="button">Send the comment</button>`
+    }</form>`;
 }

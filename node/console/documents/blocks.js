@@ -19,7 +19,8 @@ const COLUMNS_MAX = 40;
 const NUMBER_UNITS_MAX = 24;
 /** The kinds of the API that have another name here. @type {Record<string, Kind>} */
 const KINDS = { paragraph: 'text', margin: 'caption' };
-const INLINE = /(`)[^`\n]{1,500}`|(\*\*|~~)(?=\S)[^*~]{1,500}\2|(?<![\p{L}\p{N}*_])([*_])(?=\S)[^*_\n]{1,500}(?<=\S)\3(?![\p{L}\p{N}])|(\[)[^[\]]{1,200}\](?=\()|(?<=\])()\([^()\s]{1,500}\)/gu;
+const INLINE =
+  /(`)[^`\n]{1,500}`|(\*\*|~~)(?=\S)[^*~]{1,500}\2|(?<![\p{L}\p{N}*_])([*_])(?=\S)[^*_\n]{1,500}(?<=\S)\3(?![\p{L}\p{N}])|(\[)[^[\]]{1,200}\](?=\()|(?<=\])()\([^()\s]{1,500}\)/gu;
 /** A link cannot be followed: its words are underlined, and its address is small. @type {Record<string, string>} */
 const TAGS = { '`': 'code', '**': 'strong', '~~': 's', '*': 'em', _: 'em', '[': 'u', '': 'small' };
 
@@ -35,7 +36,10 @@ export function readable(old, changes) {
     const isNumber = /^\d+$/u.test(old.slice(range.start, range.end)) && !/\n[\d.]*$/u.test(before);
     const head = (isNumber && /(?:\d+[.,])+$/u.exec(before)?.[0]) || '';
     const tail = (isNumber && /^(?:[.,]\d+)+/u.exec(after)?.[0]) || '';
-    const next = { range: { start: range.start - head.length, end: range.end + tail.length }, replacement: head + replacement + tail };
+    const next = {
+      range: { start: range.start - head.length, end: range.end + tail.length },
+      replacement: head + replacement + tail,
+    };
     const gap = last && old.slice(last.range.end, next.range.start);
     if (last && /^[ .,]?$/u.test(gap ?? '') && !/\n/u.test(last.replacement + replacement)) {
       last.replacement += gap + next.replacement;
@@ -55,7 +59,8 @@ export function merge(old, changes) {
     text += old.slice(done, range.end);
     done = range.end;
     const at = text.length;
-    if (range.end > range.start) marks.push({ tag: 'del', start: at - (range.end - range.start), end: at, place, thread, kind });
+    if (range.end > range.start)
+      marks.push({ tag: 'del', start: at - (range.end - range.start), end: at, place, thread, kind });
     if (replacement) marks.push({ tag: 'ins', start: at, end: at + replacement.length, place, thread, kind });
     text += replacement;
   }
@@ -96,13 +101,16 @@ export function partsOf(text) {
  * @param {Mark[]} marks @param {Stored[]} old @param {Stored[]} next @returns {BlockOfLine}
  */
 export const blockFinder = (marks, old, next) => (line) => {
-  const isNew = marks.some(({ tag, start, end }) => tag === 'ins' && start <= line.start && end >= line.end && end > line.start);
+  const isNew = marks.some(
+    ({ tag, start, end }) => tag === 'ins' && start <= line.start && end >= line.end && end > line.start,
+  );
   const blocks = isNew ? next : old;
   const foreign = marks.filter(({ tag }) => tag === (isNew ? 'del' : 'ins'));
-  const own = (/** @type {number} */ at) => foreign.reduce((left, { start, end }) => left - Math.max(0, Math.min(at, end) - start), at);
+  const own = (/** @type {number} */ at) =>
+    foreign.reduce((left, { start, end }) => left - Math.max(0, Math.min(at, end) - start), at);
   const first = own(line.start);
   let low = 0;
-  for (let high = blocks.length; low < high; ) {
+  for (let high = blocks.length; low < high;) {
     const middle = (low + high) >> 1;
     if (blocks[middle].end > first) high = middle;
     else low = middle + 1;
@@ -153,7 +161,13 @@ function lineBetween(line, start, isMarkdown) {
 /** A change may add or remove cells, so they come from the merged line. @param {string} line @param {number} start @param {boolean} isMarkdown @returns {Partial<Block>} */
 function rowOf(line, start, isMarkdown) {
   const hasBars = isMarkdown && line.startsWith('|');
-  const texts = hasBars ? line.slice(1).trimEnd().replace(/\|$/u, '').split(/(?<!\\)\|/u) : line.split('\t');
+  const texts = hasBars
+    ? line
+        .slice(1)
+        .trimEnd()
+        .replace(/\|$/u, '')
+        .split(/(?<!\\)\|/u)
+    : line.split('\t');
   if (texts.length > COLUMNS_MAX) return { kind: 'text' };
   let end = hasBars ? start : start - 1;
   return { cells: texts.map((cell) => ({ start: end + 1, end: (end += cell.length + 1) })) };
@@ -163,5 +177,10 @@ function rowOf(line, start, isMarkdown) {
 export const inlinesOf = (text, { start, end }) =>
   Array.from(text.slice(start, end).matchAll(INLINE), (found) => {
     const sign = found.slice(1).find((group) => group !== undefined) ?? '';
-    return { tag: TAGS[sign], sign: sign.length, start: start + found.index, end: start + found.index + found[0].length };
+    return {
+      tag: TAGS[sign],
+      sign: sign.length,
+      start: start + found.index,
+      end: start + found.index + found[0].length,
+    };
   });

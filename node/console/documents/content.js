@@ -16,15 +16,23 @@ import { blockFinder, merge, readable, unitAt } from './blocks.js';
  * @param {{ review: Review, view: View, isReview: boolean, preview?: Change[] }} props
  */
 export function useContent({ review: { stored, threads, active }, view, isReview, preview }) {
-  const data = useData((/** @type {AbortSignal} */ abort) => load(stored.id, view, abort), [view.from, view.to, view.place]);
+  const data = useData(
+    (/** @type {AbortSignal} */ abort) => load(stored.id, view, abort),
+    [view.from, view.to, view.place],
+  );
   const loaded = data.value;
   const isFresh = loaded?.from === view.from && loaded.to === view.to && loaded.place === view.place;
   const usual = useMemo(() => placesOf(isReview ? threads : []), [threads, isReview]);
   // A long text takes a while to lay out, so only a suggestion that another one hides causes that.
-  const isHidden = usual.anchors.some((/** @type {Label} */ { thread }) => thread === active) && threads.some(({ id, changes }) => id === active && changes);
+  const isHidden =
+    usual.anchors.some((/** @type {Label} */ { thread }) => thread === active) &&
+    threads.some(({ id, changes }) => id === active && changes);
   const places = useMemo(() => (isHidden ? placesOf(threads, active) : usual), [usual, isHidden && active]);
   const last = useRef();
-  last.current = useMemo(() => (isFresh ? contentOf(loaded, places, preview) : last.current), [loaded, isFresh, places, preview]);
+  last.current = useMemo(
+    () => (isFresh ? contentOf(loaded, places, preview) : last.current),
+    [loaded, isFresh, places, preview],
+  );
   return { ...data, value: data.problem ? undefined : last.current };
 }
 
@@ -50,7 +58,11 @@ async function layoutOf(id, version, abort) {
   let blocks = [];
   let found = { next_start: 0, markdown: false, has_pages: false, blocks };
   while (found.next_start !== null) {
-    found = await call('documentBlocks', { abort, path: { id }, query: { version, unit: 'utf16', start: found.next_start } });
+    found = await call('documentBlocks', {
+      abort,
+      path: { id },
+      query: { version, unit: 'utf16', start: found.next_start },
+    });
     blocks = blocks.concat(found.blocks);
   }
   return { ...found, blocks };
@@ -74,7 +86,10 @@ function contentOf(loaded, places, preview) {
     steps: preview ?? changes ?? place,
     changes,
     anchors: places.anchors.map((anchor) => ({ ...anchor, ...toShown(foreign, anchor) })),
-    cited: hit && old.has_pages ? old.blocks.filter((/** @type {Block} */ { page, start, end }) => page && start < hit.end && end > hit.start) : [],
+    cited:
+      hit && old.has_pages
+        ? old.blocks.filter((/** @type {Block} */ { page, start, end }) => page && start < hit.end && end > hit.start)
+        : [],
     blockOf: blockFinder(marks, old.blocks, next?.blocks ?? []),
     isMarkdown: old.markdown || Boolean(next?.markdown),
   };

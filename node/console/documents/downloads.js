@@ -20,17 +20,24 @@ function baseOf({ review, view: { from, to } }) {
 
 /** What the other side will not see as a tracked change. @param {Props & { from: number }} props */
 function Unmarked({ review: { threads, rounds }, view: { to }, from }) {
-  const rejected = threads.filter(({ state, round }) => state === 'rejected' && round && round === rounds.at(-1)?.number).length;
+  const rejected = threads.filter(
+    ({ state, round }) => state === 'rejected' && round && round === rounds.at(-1)?.number,
+  ).length;
   return html`${from === to && to > 1 && html`<p class="small warm">Edits up to this version are not marked in the Word file.</p>`}
     ${rejected > 0 && html`<p class="small warm">You rejected ${some(rejected, 'change')} of theirs. The Word file has your wording there, without a mark.</p>`}`;
 }
 
 /** @param {{ label: string, checked: boolean, set: (checked: boolean) => void }} props */
-const Also = ({ label, checked, set }) => html`<label class="also"><input type="checkbox" checked=${checked} onChange=${() => set(!checked)} />${label}</label>`;
+const Also = ({ label, checked, set }) =>
+  html`<label class="also"><input type="checkbox" checked=${checked} onChange=${() => set(!checked)} />${label}</label>`;
 
 /** @param {Props} props */
 function Downloads(props) {
-  const { review: { stored, pending, rounds }, versions, view: { to } } = props;
+  const {
+    review: { stored, pending, rounds },
+    versions,
+    view: { to },
+  } = props;
   const { id, file } = stored;
   const [from, setFrom] = useState(baseOf(props));
   const [hasSuggestions, setHasSuggestions] = useState(true);
@@ -41,7 +48,8 @@ function Downloads(props) {
     const { body: response, headers } = await request('exportDocument', { path: { id }, query, raw: true });
     const name = decodeURIComponent(String(headers.get('content-disposition')).split("filename*=UTF-8''")[1]);
     download(name, await response.blob(), undefined);
-    const isLost = /\.docx$/iu.test(file?.name ?? '') && Number(file?.version) <= from && headers.get('skep-formatting') === 'plain';
+    const isLost =
+      /\.docx$/iu.test(file?.name ?? '') && Number(file?.version) <= from && headers.get('skep-formatting') === 'plain';
     setNote(headers.get('skep-note') ?? (isLost && 'formatting of the original is lost'));
     tell(`${name} is downloaded`);
   };
@@ -49,12 +57,24 @@ function Downloads(props) {
     html`<li><button type="button" class="button ${tone}" onClick=${() => run(() => save(query))}>${label}</button><span class="quiet">${about}</span></li>`;
   const isCurrent = to === stored.version;
   // Only an export without `to` has the suggestions and comments.
-  const tracked = { from, to: isCurrent ? undefined : to, suggestions: hasSuggestions ? undefined : 'false', comments: hasOlder ? 'all' : 'shared' };
+  const tracked = {
+    from,
+    to: isCurrent ? undefined : to,
+    suggestions: hasSuggestions ? undefined : 'false',
+    comments: hasOlder ? 'all' : 'shared',
+  };
   const open = pending.filter(({ changes, state }) => changes && state === 'open').length;
-  const markup = isCurrent ? 'With the comments for the other side. Internal comments stay here.' : 'Without the suggestions and comments of the review.';
-  const earlier = versions.filter(({ version }) => version < to).map(({ version }) => [version, `Since version ${version}`]);
-  return html`${earlier.length > 0 && html`<${Select} label="Edits to show as tracked changes" options=${[[to, 'None'], ...earlier]} value=${from}
-      onChange=${(/** @type {{ target: HTMLSelectElement }} */ { target }) => setFrom(Number(target.value))} />`}
+  const markup = isCurrent
+    ? 'With the comments for the other side. Internal comments stay here.'
+    : 'Without the suggestions and comments of the review.';
+  const earlier = versions
+    .filter(({ version }) => version < to)
+    .map(({ version }) => [version, `Since version ${version}`]);
+  return html`${
+    earlier.length > 0 &&
+    html`<${Select} label="Edits to show as tracked changes" options=${[[to, 'None'], ...earlier]} value=${from}
+      onChange=${(/** @type {{ target: HTMLSelectElement }} */ { target }) => setFrom(Number(target.value))} />`
+  }
     <${Unmarked} ...${props} from=${from} />
     ${isCurrent && open > 0 && html`<${Also} label="Include ${some(open, 'open suggestion')}" checked=${hasSuggestions} set=${setHasSuggestions} />`}
     <${Also} label="Include the comments in uploaded files, and the notes on versions" checked=${hasOlder} set=${setHasOlder} />
@@ -65,6 +85,11 @@ function Downloads(props) {
       ${offer('Markdown', { format: 'markdown', from: to, to }, 'The text with its headings and tables.')}
       ${file && offer('Original', { format: 'original', to: file.version }, `The file of version ${file.version} (${bytes(file.bytes)}), with all that it contains.`)}
       ${rounds.map(({ number, file_name: name, received_at: time }) =>
-        offer(`Their file ${number}`, { format: 'original', round: number }, `${name ?? 'A Word file'}, received ${when(time)}.`))}</ul>
+        offer(
+          `Their file ${number}`,
+          { format: 'original', round: number },
+          `${name ?? 'A Word file'}, received ${when(time)}.`,
+        ),
+      )}</ul>
     ${alert}${note && html`<p class="remarks" role="status">Note on the download: ${note}</p>`}`;
 }

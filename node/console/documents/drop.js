@@ -18,7 +18,8 @@ export function Drop({ hint, take }) {
       if (hasFolder) tell('Open the folder, and drop its files');
       else latest.current([...event.dataTransfer.files]);
     };
-    for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) addEventListener(type, follow, { signal: stop.signal });
+    for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop']))
+      addEventListener(type, follow, { signal: stop.signal });
     return () => stop.abort();
   }, []);
   return isOver && html`<div class="drop-target">${hint}</div>`;

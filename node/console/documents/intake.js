@@ -42,7 +42,8 @@ const store = ({ file, collection }) =>
 /** @param {File} file */
 async function duplicateOf(file) {
   const hash = new Sha256();
-  for (let at = 0; at < file.size; at += HASHED_BYTES) hash.update(new Uint8Array(await file.slice(at, at + HASHED_BYTES).arrayBuffer()));
+  for (let at = 0; at < file.size; at += HASHED_BYTES)
+    hash.update(new Uint8Array(await file.slice(at, at + HASHED_BYTES).arrayBuffer()));
   const digest = hash.hex();
   let cursor;
   do {
@@ -72,5 +73,7 @@ export function Notes({ outcomes, add, remove }) {
       <p class="row"><button type="button" class="link" onClick=${() => storeAgain(outcome)}>Upload it anyway</button>
         <button type="button" class="link" onClick=${() => remove(outcome)}>Skip it</button></p></li>`;
   });
-  return lines.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the files</h2><ul>${lines}</ul></div>`;
+  return (
+    lines.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the files</h2><ul>${lines}</ul></div>`
+  );
 }

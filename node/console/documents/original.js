@@ -6,7 +6,14 @@ import { Loaded, html, useData } from '../parts.js';
 
 /** The page, slide or sheet and the section of a hit. @param {{ page?: number, last_page?: number, slide?: number, sheet?: string, section?: string }} hit */
 export const locationOf = ({ page, last_page: last, slide, sheet, section }) =>
-  [page && (last ? `pages ${page} to ${last}` : `page ${page}`), slide && `slide ${slide}`, sheet && `sheet ${sheet}`, section].filter(Boolean).join(', ');
+  [
+    page && (last ? `pages ${page} to ${last}` : `page ${page}`),
+    slide && `slide ${slide}`,
+    sheet && `sheet ${sheet}`,
+    section,
+  ]
+    .filter(Boolean)
+    .join(', ');
 
 /** The policy of the console allows no other address for a picture. @param {Blob} blob @returns {Promise<unknown>} */
 const dataUrl = (blob) =>
@@ -28,15 +35,24 @@ export const Pages = ({ id, version, blocks }) =>
 function Page({ id, version, page, boxes, isFirst }) {
   const data = useData(
     async (/** @type {AbortSignal} */ abort) => {
-      const { body: response } = await request('documentPage', { abort, path: { id, page }, query: { version }, raw: true });
+      const { body: response } = await request('documentPage', {
+        abort,
+        path: { id, page },
+        query: { version },
+        raw: true,
+      });
       return dataUrl(await response.blob());
     },
     [version],
   );
-  const show = (/** @type {{ target: HTMLElement }} */ { target }) => isFirst && target.parentElement?.querySelector('rect')?.scrollIntoView({ block: 'center' });
-  return html`<${Loaded} data=${data}>${(/** @type {string} */ url) => html`<figure class="original"><figcaption class="small quiet">Page ${page}</figcaption>
+  const show = (/** @type {{ target: HTMLElement }} */ { target }) =>
+    isFirst && target.parentElement?.querySelector('rect')?.scrollIntoView({ block: 'center' });
+  return html`<${Loaded} data=${data}>${(
+    /** @type {string} */ url,
+  ) => html`<figure class="original"><figcaption class="small quiet">Page ${page}</figcaption>
     <div><img src=${url} alt="Page ${page} of the original. The look Formatted has its text." onLoad=${show} />
       <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true">${boxes.map(
-        ([left, top, right, bottom]) => html`<rect x=${left - 0.005} y=${top - 0.003} width=${right - left + 0.01} height=${bottom - top + 0.006} />`,
+        ([left, top, right, bottom]) =>
+          html`<rect x=${left - 0.005} y=${top - 0.003} width=${right - left + 0.01} height=${bottom - top + 0.006} />`,
       )}</svg></div></figure>`}<//>`;
 }

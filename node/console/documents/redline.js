@@ -7,10 +7,15 @@ import { useLayoutEffect, useRef, useState } from '../vendor.js';
 /** @typedef {{ keys?: number[], values?: Record<string, string> }} Draft The changes of the form, and its fields by name. */
 
 const AUTHOR = 'skep.author';
-const PLACES = [['unique', 'The only occurrence'], ['all', 'Every occurrence'], ['numbered', 'One occurrence, by number']];
+const PLACES = [
+  ['unique', 'The only occurrence'],
+  ['all', 'Every occurrence'],
+  ['numbered', 'One occurrence, by number'],
+];
 /** @type {Record<string, string>} */
 export const REFUSALS = {
-  target_missing: 'The document lacks this text, has it less often, or has it only inside a word. “Plain” shows its exact characters.',
+  target_missing:
+    'The document lacks this text, has it less often, or has it only inside a word. “Plain” shows its exact characters.',
   target_ambiguous: 'This text occurs more than once. Add words to it, or choose the occurrences.',
   overlap: 'It overlaps another change.',
   version_conflict: 'The document has got a newer version, which is shown now. Preview the changes again.',
@@ -20,18 +25,29 @@ export const REFUSALS = {
 };
 
 /** The fields that describe a new version. @param {{ author?: string | null, comment?: string }} props */
-export const Remark = ({ author, comment }) => html`<${Field} label="Note on the version" name="comment" maxlength="2000" defaultValue=${comment ?? ''} />
+export const Remark = ({
+  author,
+  comment,
+}) => html`<${Field} label="Note on the version" name="comment" maxlength="2000" defaultValue=${comment ?? ''} />
   <${Field} label="Author" name="author" maxlength="200" defaultValue=${author ?? ''} />`;
 
 /** Reads the fields of `Remark`. @param {FormData} form */
-export const remarkOf = (form) => ({ author: String(form.get('author')).trim() || undefined, comment: form.get('comment') || undefined });
+export const remarkOf = (form) => ({
+  author: String(form.get('author')).trim() || undefined,
+  comment: form.get('comment') || undefined,
+});
 
 /** @param {FormData} form @param {number} key */
 function changeOf(form, key) {
   const value = (/** @type {string} */ name) => form.get(`${name}-${key}`);
   const where = String(value('where'));
   const choice = where === 'numbered' ? { occurrence: Number(value('occurrence')) } : { [where]: true };
-  const target = { text: value('text'), ...choice, whole_words: Boolean(value('words')), loose: Boolean(value('loose')) };
+  const target = {
+    text: value('text'),
+    ...choice,
+    whole_words: Boolean(value('words')),
+    loose: Boolean(value('loose')),
+  };
   return { target, replacement: value('new') };
 }
 
@@ -61,7 +77,11 @@ export function Redline({ id, version, draft, setDraft, preview, setPreview, rel
   const [isBusy, setBusy] = useState(false);
   const edits = useRef(0);
   const element = useRef();
-  const save = (/** @type {number[]} */ next) => setDraft({ keys: next, values: /** @type {Draft['values']} */ (Object.fromEntries(new FormData(element.current))) });
+  const save = (/** @type {number[]} */ next) =>
+    setDraft({
+      keys: next,
+      values: /** @type {Draft['values']} */ (Object.fromEntries(new FormData(element.current))),
+    });
   const edit = (/** @type {number[]} */ next) => {
     edits.current += 1;
     save(next);
@@ -80,7 +100,10 @@ export function Redline({ id, version, draft, setDraft, preview, setPreview, rel
       sessionStorage.setItem(AUTHOR, body.author ?? '');
       const [result] = (await call('redline', { body })).documents;
       if (result.reason) {
-        const title = keys.length > 1 && result.change !== undefined ? `Change ${result.change + 1} was refused` : 'Nothing was changed';
+        const title =
+          keys.length > 1 && result.change !== undefined
+            ? `Change ${result.change + 1} was refused`
+            : 'Nothing was changed';
         setProblem({ title, message: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
         setPreview();
         if (result.reason === 'version_conflict') reload();
@@ -94,7 +117,10 @@ export function Redline({ id, version, draft, setDraft, preview, setPreview, rel
   };
   return html`<form class="redline" aria-label="Redline" ref=${element} onInput=${() => save(keys)} onSubmit=${submit}><h2>Redline</h2>
     <div onInput=${() => edit(keys)}>${keys.map(
-      (key, i) => html`<${ChangeFields} key=${key} id=${key} legend=${keys.length > 1 && `Change ${i + 1}`} values=${values}
+      (
+        key,
+        i,
+      ) => html`<${ChangeFields} key=${key} id=${key} legend=${keys.length > 1 && `Change ${i + 1}`} values=${values}
         remove=${() => edit(keys.filter((other) => other !== key))} />`,
     )}</div>
     <button type="button" class="link" onClick=${() => edit([...keys, Math.max(...keys) + 1])}>Add a change</button>

@@ -20,18 +20,28 @@ function Marked() {
   const page = useRoute('markedPassages', { query: { order: 'desc', limit: PAGE, cursor: cursors.at(-1) } }, 0);
   const mayRelease = isAdminOrKey() && may('documents:write');
   /** The second click of a double click would undo the first. @param {Row} hit */
-  const passage = (hit) => html`<${Passage} key=${placeOf(hit)} hit=${hit}>${mayRelease && html`<button type="button" class="button push"
-    onClick=${(/** @type {MouseEvent} */ event) => event.detail < 2 && attempt(() => toggleRelease(hit))}>${hit.quarantined ? 'Release' : 'Undo the release'}</button>`}<//>`;
+  const passage = (hit) =>
+    html`<${Passage} key=${placeOf(hit)} hit=${hit}>${
+      mayRelease &&
+      html`<button type="button" class="button push"
+    onClick=${(/** @type {MouseEvent} */ event) => event.detail < 2 && attempt(() => toggleRelease(hit))}>${hit.quarantined ? 'Release' : 'Undo the release'}</button>`
+    }<//>`;
   return html`<section class="part"><div class="row between"><h2>Stored passages</h2>
       <button type="button" class="button" onClick=${page.reload}>Refresh</button></div>
-    <${Loaded} data=${page}>${(/** @type {Row} */ { data, notice, next_cursor: next }) => html`${notice && html`<p class="remarks" role="status">${notice.detail}</p>`}
+    <${Loaded} data=${page}>${(
+      /** @type {Row} */ { data, notice, next_cursor: next },
+    ) => html`${notice && html`<p class="remarks" role="status">${notice.detail}</p>`}
       ${data.length > 0 ? html`<div class="found whole">${data.map(passage)}</div>` : !notice && quiet('No stored passage is marked.')}
       <${Pager} back=${cursors.length > 0 && (() => setCursors(cursors.slice(0, -1)))} next=${next && (() => setCursors([...cursors, next]))} />`}<//></section>`;
 }
 
 /** @param {Row} hit */
 const toggleRelease = ({ document_id: id, version, start, end, quarantined }) =>
-  write('releasePassage', { path: { id }, body: { version, start, end, released: quarantined } }, `The passage is ${quarantined ? 'released' : 'withheld again'}`);
+  write(
+    'releasePassage',
+    { path: { id }, body: { version, start, end, released: quarantined } },
+    `The passage is ${quarantined ? 'released' : 'withheld again'}`,
+  );
 
 /** @type {Column[]} */
 const COLUMNS = [
@@ -49,13 +59,23 @@ function Trusted() {
 /** @param {FormData} form */
 const nameOf = (form) => String(form.get('collection')).trim();
 
-const trust = () => ask('Trust a collection?', html`<${CollectionField} label="Collection" required autofocus />
-  <p class="warm">Answers then quote all its documents, and send them to a language model, even if a scan finds an attack. This includes each document that anybody adds later.</p>`, {
-  act: 'Trust the collection',
-  grave: true,
-  command: (/** @type {FormData} */ form) => `skep collection trust ${word(nameOf(form) || 'NAME')} true`,
-  done: (/** @type {FormData} */ form) => setTrust(nameOf(form), true),
-});
+const trust = () =>
+  ask(
+    'Trust a collection?',
+    html`<${CollectionField} label="Collection" required autofocus />
+  <p class="warm">Answers then quote all its documents, and send them to a language model, even if a scan finds an attack. This includes each document that anybody adds later.</p>`,
+    {
+      act: 'Trust the collection',
+      grave: true,
+      command: (/** @type {FormData} */ form) => `skep collection trust ${word(nameOf(form) || 'NAME')} true`,
+      done: (/** @type {FormData} */ form) => setTrust(nameOf(form), true),
+    },
+  );
 
 /** @param {string} name @param {boolean} trusted */
-const setTrust = (name, trusted) => write('putCollection', { path: { name }, body: { trusted } }, `The collection is ${trusted ? 'trusted' : 'no longer trusted'}`);
+const setTrust = (name, trusted) =>
+  write(
+    'putCollection',
+    { path: { name }, body: { trusted } },
+    `The collection is ${trusted ? 'trusted' : 'no longer trusted'}`,
+  );

@@ -33,7 +33,8 @@ export function Sheet({ content, review, editSelection, done, children }) {
   const [target, setTarget] = useState();
   const selected = lastSelected?.version === version ? lastSelected : undefined;
   const mayWrite = version === stored.version && mayOn(stored, 'commenter');
-  const select = (/** @type {Span | undefined} */ range, fields = {}) => setSelected(range && { version, range, old: current.slice(range.start, range.end), ...fields });
+  const select = (/** @type {Span | undefined} */ range, fields = {}) =>
+    setSelected(range && { version, range, old: current.slice(range.start, range.end), ...fields });
   const reveal = (/** @type {Span | undefined} */ range) => range && setTarget(toShown(foreign, range));
   const draftRange = draft?.version === version ? draft.range : undefined;
   useSelection((span) => select(span && trimmed(current, toCurrent(foreign, span))));
@@ -45,7 +46,11 @@ export function Sheet({ content, review, editSelection, done, children }) {
     review.activate();
     setDraft(next);
   };
-  editSelection.current = selected && mayWrite && !draft && (() => begin({ ...selected, action: 'edit', replacement: selected.old, text: '' }));
+  editSelection.current =
+    selected &&
+    mayWrite &&
+    !draft &&
+    (() => begin({ ...selected, action: 'edit', replacement: selected.old, text: '' }));
   const press = (/** @type {{ target: HTMLElement }} */ { target: { dataset } }) => {
     if (!getSelection()?.isCollapsed) return;
     // Each further press goes to the next thread on the same words.
@@ -59,10 +64,16 @@ export function Sheet({ content, review, editSelection, done, children }) {
     select(range);
     reveal(range);
   };
-  const overlay = html`${selected && html`<${Floating} name="selected" span=${toShown(foreign, selected.range)}>
-      ${mayWrite && html`<${Tools} review=${review} selected=${selected} draft=${draft} begin=${begin} />`}<//>`}
-    ${draft && html`<${Floating} name="draft" span=${draftRange && toShown(foreign, draftRange)}>
-      <${Composer} key=${draft.old} review=${review} draft=${draft} setDraft=${setDraft} done=${done} /><//>`}`;
+  const overlay = html`${
+    selected &&
+    html`<${Floating} name="selected" span=${toShown(foreign, selected.range)}>
+      ${mayWrite && html`<${Tools} review=${review} selected=${selected} draft=${draft} begin=${begin} />`}<//>`
+  }
+    ${
+      draft &&
+      html`<${Floating} name="draft" span=${draftRange && toShown(foreign, draftRange)}>
+      <${Composer} key=${draft.old} review=${review} draft=${draft} setDraft=${setDraft} done=${done} /><//>`
+    }`;
   const pages = cited.length > 0 && html`<${Pages} id=${stored.id} version=${version} blocks=${cited} />`;
   return html`<div class="sheet"><${Text} content=${content} pages=${pages} active=${active} target=${target} press=${press} overlay=${overlay}
     finder=${html`<${Finder} text=${current} select=${find} />`}>${children}${changes?.length === 0 && html`<span class="quiet">The texts are equal.</span>`}<//></div>`;

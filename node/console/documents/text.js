@@ -8,7 +8,10 @@ import { blocksOf, inlinesOf, partsOf } from './blocks.js';
 
 /** A change of these signs alone would be invisible in the formatted text. */
 const SIGNS = /^[\s|*_`#>~:=+-]+$/u;
-const LOOKS = [['formatted', 'Formatted'], ['plain', 'Plain']];
+const LOOKS = [
+  ['formatted', 'Formatted'],
+  ['plain', 'Plain'],
+];
 
 /** A range of a text with the marks that touch it. @param {string} text @param {Mark[]} marks @param {Span} span */
 export function marked(text, marks, { start, end }) {
@@ -23,7 +26,8 @@ export function marked(text, marks, { start, end }) {
 }
 
 /** @template {Span} T @param {T[]} marks @param {number} start @param {number} end */
-const touching = (marks, start, end) => (start < end ? marks.filter((mark) => mark.start < end && mark.end > start) : []);
+const touching = (marks, start, end) =>
+  start < end ? marks.filter((mark) => mark.start < end && mark.end > start) : [];
 
 /** A range of the text, cut at the edges of its marks and anchors. @param {Content} content @param {Span} span */
 function pieces({ text, marks, anchors }, { start, end }) {
@@ -36,14 +40,22 @@ function pieces({ text, marks, anchors }, { start, end }) {
 
 /** Words with their offset, by which a selection finds its range. @param {string} words @param {number} at @param {(Label & Partial<Mark>)[]} labels */
 function piece(words, at, labels) {
-  const all = (/** @type {keyof Label} */ field) => labels.map((label) => label[field]).join(' ').trim() || undefined;
+  const all = (/** @type {keyof Label} */ field) =>
+    labels
+      .map((label) => label[field])
+      .join(' ')
+      .trim() || undefined;
   return html`<${labels[0]?.tag ?? 'span'} data-at=${at} data-place=${labels[0]?.place} data-threads=${all('thread')} class=${all('kind')}>${words}<//>`;
 }
 
 /** The signs of the format in a range, where a mark would be lost without them. @param {Content} content @param {number} start @param {number} end */
 const signs = ({ text, marks }, start, end) =>
   touching(marks, start, end)
-    .filter((mark) => (mark.start >= start && mark.end <= end) || (mark.tag !== 'mark' && SIGNS.test(text.slice(mark.start, mark.end))))
+    .filter(
+      (mark) =>
+        (mark.start >= start && mark.end <= end) ||
+        (mark.tag !== 'mark' && SIGNS.test(text.slice(mark.start, mark.end))),
+    )
     .map((mark) => {
       const own = text.slice(Math.max(start, mark.start), Math.min(end, mark.end));
       return piece(own.replaceAll('\n', '¶').replaceAll('\t', '→'), Math.max(start, mark.start), [mark]);
@@ -94,7 +106,8 @@ function tableOf(content, rows) {
   const columns = Math.max(...rows.map(({ cells }) => cells?.length ?? 0));
   const line = (/** @type {Block} */ row, /** @type {number} */ i) => {
     const { cells } = row;
-    if (!cells) return ending(content, row.start, row).map((sign) => html`<tr><td colspan=${columns}>${sign}</td></tr>`);
+    if (!cells)
+      return ending(content, row.start, row).map((sign) => html`<tr><td colspan=${columns}>${sign}</td></tr>`);
     return html`<tr>${cells.map((cell, column) => {
       const isLast = column === cells.length - 1;
       const tag = i === 0 && rows.length > 1 && content.text.slice(cell.start, cell.end).trim() ? 'th' : 'td';
@@ -127,7 +140,9 @@ export function formatted(content, part) {
 
 /** Scrolls to an offset unless it is well in sight. On a phone, forms cover the lower half. @param {HTMLElement} reader @param {number} offset */
 function scrollToOffset(reader, offset) {
-  const element = [...reader.querySelectorAll('[data-at]')].filter((one) => Number(one.getAttribute('data-at')) <= offset).at(-1);
+  const element = [...reader.querySelectorAll('[data-at]')]
+    .filter((one) => Number(one.getAttribute('data-at')) <= offset)
+    .at(-1);
   if (!element?.firstChild) return;
   const range = new Range();
   range.selectNodeContents(element.firstChild);
@@ -139,7 +154,11 @@ function scrollToOffset(reader, offset) {
 
 /** The change and the offset that the reader is at. New steps begin at their first, and a new target is followed. @param {Content} content @param {Span} [target] */
 function usePosition({ marks, steps }, target) {
-  const at = (/** @type {number} */ place) => ({ place, offset: marks.find((mark) => mark.place === place)?.start ?? 0, scrolls: true });
+  const at = (/** @type {number} */ place) => ({
+    place,
+    offset: marks.find((mark) => mark.place === place)?.start ?? 0,
+    scrolls: true,
+  });
   const [position, setPosition] = useState(steps ? at(0) : { place: -1, offset: 0 });
   useLayoutEffect(() => setPosition(steps ? at(0) : { place: -1, offset: position.offset }), [steps]);
   useLayoutEffect(() => target && setPosition({ place: -1, offset: target.start, scrolls: true }), [target]);
@@ -161,12 +180,19 @@ export function Text({ content, pages, active, target, press, finder, overlay, c
   const index = parts.filter(({ start }) => start <= position.offset).length - 1;
   const part = parts[index];
   const nodes = useMemo(() => {
-    const own = { ...content, marks: touching(marks, part.start, part.end), anchors: touching(anchors, part.start, part.end) };
+    const own = {
+      ...content,
+      marks: touching(marks, part.start, part.end),
+      anchors: touching(anchors, part.start, part.end),
+    };
     return look === 'plain' ? pieces(own, part) : formatted(own, part);
   }, [content, part, look]);
   useLayoutEffect(() => {
     for (const old of reader.current.querySelectorAll('.current')) old.classList.remove('current');
-    for (const element of reader.current.querySelectorAll(`[data-place="${position.place}"], [data-threads~="${active}"]`)) element.classList.add('current');
+    for (const element of reader.current.querySelectorAll(
+      `[data-place="${position.place}"], [data-threads~="${active}"]`,
+    ))
+      element.classList.add('current');
   }, [nodes, position, active]);
   useLayoutEffect(() => void (position.scrolls && scrollToOffset(reader.current, position.offset)), [position, look]);
   const changes = Array.isArray(steps) ? steps.length : 0;
@@ -176,23 +202,36 @@ export function Text({ content, pages, active, target, press, finder, overlay, c
     scrollTo(0, 0);
   };
   return html`<div class="row toolbar">${children}
-      ${changes > 0 && html`<span class="row"><span role="status">${position.place < 0 || changes === 1 ? some(changes, 'change') : `Change ${n(position.place + 1)} of ${n(changes)}`}</span>
+      ${
+        changes > 0 &&
+        html`<span class="row"><span role="status">${position.place < 0 || changes === 1 ? some(changes, 'change') : `Change ${n(position.place + 1)} of ${n(changes)}`}</span>
         <button type="button" class="link" onClick=${step(position.place < 0 ? 0 : -1)}>Previous</button>
-        <button type="button" class="link" onClick=${step(1)}>Next</button></span>`}
+        <button type="button" class="link" onClick=${step(1)}>Next</button></span>`
+      }
       <span class="push"><${Choice} label="Look of the text" options=${pages ? [['page', 'Page'], ...LOOKS] : LOOKS} value=${look} pick=${setLook} /></span>
       ${look !== 'page' && finder}
-    ${look !== 'page' && parts.length > 1 && html`<label class="row parts"><span>Part ${n(index + 1)} of ${n(parts.length)}</span>
+    ${
+      look !== 'page' &&
+      parts.length > 1 &&
+      html`<label class="row parts"><span>Part ${n(index + 1)} of ${n(parts.length)}</span>
       <input type="range" min="0" max=${parts.length - 1} value=${index}
-        onChange=${(/** @type {{ target: HTMLInputElement }} */ { target }) => turn(Number(target.value))} /></label>`}</div>${overlay}
+        onChange=${(/** @type {{ target: HTMLInputElement }} */ { target }) => turn(Number(target.value))} /></label>`
+    }</div>${overlay}
     <article key=${`${look} ${part.start}`} class=${`reader ${content.isMarkdown ? 'markdown' : ''} ${look}`} aria-label="Text"
       tabindex="-1" ref=${reader} onClick=${press}>
       ${look === 'page' ? pages : text ? nodes : html`<p class="quiet">This version has no text.</p>`}</article>
-    ${look !== 'page' && index + 1 < parts.length && html`<p class="pages">
-      <button type="button" class="button" onClick=${() => turn(index + 1)}>Read on in part ${n(index + 2)}</button></p>`}`;
+    ${
+      look !== 'page' &&
+      index + 1 < parts.length &&
+      html`<p class="pages">
+      <button type="button" class="button" onClick=${() => turn(index + 1)}>Read on in part ${n(index + 2)}</button></p>`
+    }`;
 }
 
 // The pages that import this file appear only after their styles have arrived.
 await new Promise((done) => {
   const href = new URL('documents.css', import.meta.url);
-  document.head.append(Object.assign(document.createElement('link'), { rel: 'stylesheet', href, onload: done, onerror: done }));
+  document.head.append(
+    Object.assign(document.createElement('link'), { rel: 'stylesheet', href, onload: done, onerror: done }),
+  );
 });

@@ -10,7 +10,8 @@ import { useEffect, useState } from '../vendor.js';
 
 /** The view that the address names, if any. @returns {View | undefined} */
 function viewOfAddress() {
-  const [, from, to, start, end] = /^#\/?documents\/[^/]+\/(?:(\d+)-)?(\d+)(?:\/(\d+)\/(\d+))?$/u.exec(location.hash) ?? [];
+  const [, from, to, start, end] =
+    /^#\/?documents\/[^/]+\/(?:(\d+)-)?(\d+)(?:\/(\d+)\/(\d+))?$/u.exec(location.hash) ?? [];
   if (!to) return undefined;
   if (end) return { from: Number(to), to: Number(to), place: { start: Number(start), end: Number(end) } };
   return { from: Number(from ?? Math.max(1, Number(to) - 1)), to: Number(to) };
@@ -42,22 +43,30 @@ export function useView({ id, version }) {
 export function Compare({ versions, view: { from, to }, show }) {
   const options = (/** @type {Version[]} */ list) => list.map(({ version }) => [version, `Version ${version}`]);
   const earlier = versions.filter(({ version }) => version < to);
-  const pick = (/** @type {(version: number) => View} */ viewOf) => (/** @type {{ target: HTMLSelectElement }} */ event) =>
-    show(viewOf(Number(event.target.value)));
+  const pick =
+    (/** @type {(version: number) => View} */ viewOf) => (/** @type {{ target: HTMLSelectElement }} */ event) =>
+      show(viewOf(Number(event.target.value)));
   return html`<${Select} label="Show" options=${options(versions)} value=${to}
       onChange=${pick((version) => ({ from: from < to ? Math.min(from, version) : version, to: version }))} />
-    ${earlier.length > 0 && html`<${Select} label="against" options=${[[to, 'No other'], ...options(earlier)]} value=${from}
-      onChange=${pick((version) => ({ from: version, to }))} />`}`;
+    ${
+      earlier.length > 0 &&
+      html`<${Select} label="against" options=${[[to, 'No other'], ...options(earlier)]} value=${from}
+      onChange=${pick((version) => ({ from: version, to }))} />`
+    }`;
 }
 
 /** @param {History & { children: unknown }} props */
-export const Versions = ({ versions, view, show, children }) => html`<section><div class="row between"><h2>Versions</h2>${children}</div><ol class="versions">${versions.map(
-  ({ version, author, author_display_name: user, author_name: name, comment, created_at: time }, i) => html`
+export const Versions = ({ versions, view, show, children }) =>
+  html`<section><div class="row between"><h2>Versions</h2>${children}</div><ol class="versions">${versions.map(
+    ({ version, author, author_display_name: user, author_name: name, comment, created_at: time }, i) => html`
   <li key=${version} class=${version === view.to || (version > view.from && version < view.to) ? 'shown' : ''}>
     <div class="row"><button type="button" class="link" aria-current=${version === view.to && 'true'}
       onClick=${() => show({ from: versions[i + 1]?.version ?? version, to: version })}>Version ${version}</button>
       <span class="small quiet push">${when(time)}</span></div>
-    <p class="small quiet">${name && html`<bdi>${name}</bdi>, with `}${isPlain() ? html`<bdi>${user ?? (author.startsWith('user:') ? 'a user' : 'a program')}</bdi>`
-      : html`<bdi class=${user ? 'wrap' : 'id wrap'} title=${author}>${user ?? author}</bdi>`}</p>
+    <p class="small quiet">${name && html`<bdi>${name}</bdi>, with `}${
+      isPlain()
+        ? html`<bdi>${user ?? (author.startsWith('user:') ? 'a user' : 'a program')}</bdi>`
+        : html`<bdi class=${user ? 'wrap' : 'id wrap'} title=${author}>${user ?? author}</bdi>`
+    }</p>
     ${comment && html`<p dir="auto">${comment}</p>`}</li>`,
-)}</ol></section>`;
+  )}</ol></section>`;

@@ -29,7 +29,9 @@ export function Tools({ review, selected, draft, begin }) {
     html`<button type="button" onClick=${() => begin({ replacement: old, text: '', internal: true, ...fields, ...selected, isGone: false })}>${label}</button>`;
   const allowed = Object.entries(ACTIONS).filter(([, { role }]) => old && mayOn(review.stored, role));
   const buttons = [
-    earlier !== undefined && mayOn(review.stored, 'editor') && button('Reject', { action: 'edit', replacement: earlier }),
+    earlier !== undefined &&
+      mayOn(review.stored, 'editor') &&
+      button('Reject', { action: 'edit', replacement: earlier }),
     allowed.map(([action, { label }]) => button(label, { action })),
   ];
   // Pressing a button would end the selection.
@@ -43,10 +45,17 @@ async function store({ stored, send }, { action, version, range, old, replacemen
   if (action === 'comment') return send('comment', { ...common, comments: [{ range, old, text, internal }] });
   if (replacement === old) throw new Problem({ status: 409, detail: 'The new text is the same as the old one.' });
   const change = narrowed(range, old, replacement);
-  if (action === 'suggest') return send('suggest', { ...common, suggestions: [{ ...change, ...(text.trim() && { comment: text, internal }) }] });
-  const { documents: [result] } = await send('redline', { unit: 'utf16', documents: [{ id: stored.id, if_version: version, changes: [change] }] });
+  if (action === 'suggest')
+    return send('suggest', {
+      ...common,
+      suggestions: [{ ...change, ...(text.trim() && { comment: text, internal }) }],
+    });
+  const {
+    documents: [result],
+  } = await send('redline', { unit: 'utf16', documents: [{ id: stored.id, if_version: version, changes: [change] }] });
   if (result.reason === 'version_conflict') throw new Problem({ status: 412 });
-  if (result.reason) throw new Problem({ status: 409, detail: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
+  if (result.reason)
+    throw new Problem({ status: 409, detail: REFUSALS[result.reason] ?? result.reason.replaceAll('_', ' ') });
   return result;
 }
 
@@ -58,7 +67,10 @@ function useFollowing({ stored: { id, version } }, draft, update) {
     if (draft.version >= version) return undefined;
     let isWanted = true;
     call('documentDiff', { path: { id }, query: { from: draft.version, to: version, unit: 'utf16' } })
-      .then(({ changes }) => followed(draft.range, changes), () => undefined)
+      .then(
+        ({ changes }) => followed(draft.range, changes),
+        () => undefined,
+      )
       .then((range) => isWanted && latest.current(range ? { range, version, isGone: false } : { isGone: true }));
     return () => (isWanted = false);
   }, [version, draft.version]);
@@ -94,8 +106,11 @@ export function Composer({ review, draft, setDraft, done }) {
       onKeyDown=${(/** @type {KeyboardEvent} */ { key }) => key === 'Escape' && !isWritten(draft) && close()}>
     <p><b>${ACTIONS[action].label}</b> ${old && html`<q class="quiet" dir="auto">${shortened(old)}</q>`}</p>
     ${action !== 'comment' && html`<${Lines} label="New text" placeholder="Empty deletes the words" value=${replacement} set=${set('replacement')} />`}
-    ${action !== 'edit' && html`<${Lines} label=${action === 'comment' ? 'Your comment' : 'Reason (optional)'} required=${action === 'comment'}
-      maxlength=${COMMENT_CHARACTERS_MAX} value=${text} set=${set('text')} />`}
+    ${
+      action !== 'edit' &&
+      html`<${Lines} label=${action === 'comment' ? 'Your comment' : 'Reason (optional)'} required=${action === 'comment'}
+      maxlength=${COMMENT_CHARACTERS_MAX} value=${text} set=${set('text')} />`
+    }
     ${(action === 'comment' || text) && html`<${Audience} internal=${internal} set=${set('internal')} />`}
     ${isGone ? html`<p class="warm" role="alert">These words have changed. Select the new place of your draft.</p>` : alert}
     <div class="row"><button class="button main" disabled=${isGone}>${ACTIONS[action].submit}</button>

@@ -6,7 +6,10 @@ import { useRef, useState } from '../vendor.js';
 
 export const COMMENT_CHARACTERS_MAX = 10_000;
 const CHANGED = 'Somebody has just changed the document. Check the new text, and try again.';
-const AUDIENCES = [[true, 'Internal'], [false, 'For the other side']];
+const AUDIENCES = [
+  [true, 'Internal'],
+  [false, 'For the other side'],
+];
 
 /** Runs one request at a time. `alert` says why the last one has failed. */
 export function useRequest() {
@@ -38,5 +41,8 @@ export function Lines({ label, set, ...props }) {
 }
 
 /** @param {{ internal: boolean, set: (internal: boolean) => void }} props */
-export const Audience = ({ internal, set }) => html`<div><${Choice} label="Who reads it" options=${AUDIENCES} value=${internal} pick=${set} />
+export const Audience = ({
+  internal,
+  set,
+}) => html`<div><${Choice} label="Who reads it" options=${AUDIENCES} value=${internal} pick=${set} />
   <p class="small quiet">${internal ? 'For you and the editors. It stays out of the Word file.' : 'It goes out with the Word file.'}</p></div>`;

@@ -7,7 +7,8 @@ const CONTEXT_UNITS_MAX = 22;
 
 /** A range of the shown text in the current one, which lacks the `foreign` spans. @param {Span[]} foreign @param {Span} span */
 export function toCurrent(foreign, span) {
-  const own = (/** @type {number} */ at) => foreign.reduce((left, { start, end }) => left - Math.max(0, Math.min(at, end) - start), at);
+  const own = (/** @type {number} */ at) =>
+    foreign.reduce((left, { start, end }) => left - Math.max(0, Math.min(at, end) - start), at);
   return { start: own(span.start), end: own(span.end) };
 }
 
@@ -57,14 +58,20 @@ export function contextOf(text, { start, end }) {
   const [tail] = text.slice(end, end + CONTEXT_UNITS_MAX + 1).split('\n');
   const number = /^(?:\d+\.[\d.]*|\(\w{1,4}\))\s/u.exec(head)?.[0] ?? '';
   return {
-    before: head.length - number.length > CONTEXT_UNITS_MAX ? number + head.slice(-CONTEXT_UNITS_MAX).replace(/^\S*/u, '…') : head,
+    before:
+      head.length - number.length > CONTEXT_UNITS_MAX
+        ? number + head.slice(-CONTEXT_UNITS_MAX).replace(/^\S*/u, '…')
+        : head,
     after: tail.length > CONTEXT_UNITS_MAX ? tail.replace(/\S*$/u, '…') : tail,
   };
 }
 
 /** The places of some words, with any case, spacing and quotes. `A ... B` reaches from A to B. @param {string} text @param {string} query */
 export function matchesOf(text, query) {
-  const [first, last] = query.split(/\.{3}|…/u).filter((words) => words.trim()).map(patternOf);
+  const [first, last] = query
+    .split(/\.{3}|…/u)
+    .filter((words) => words.trim())
+    .map(patternOf);
   /** @type {Span[]} */
   const found = [];
   for (const match of first ? text.matchAll(first) : []) {

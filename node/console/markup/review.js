@@ -13,7 +13,8 @@ import { isPending, threadsOf } from './threads.js';
 /** @type {Record<string, string>} */
 const DECIDED = { accept: 'accepted', reject: 'rejected', resolve: 'resolved', reopen: 'reopened' };
 
-const focus = (/** @type {string} */ selector) => /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus({ preventScroll: true });
+const focus = (/** @type {string} */ selector) =>
+  /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus({ preventScroll: true });
 export const focusText = () => focus('.reader');
 
 /** @param {Stored} stored @param {Markup} markup @param {() => Promise<void>} reload */
@@ -24,7 +25,8 @@ export function useReview(stored, markup, reload) {
   const threads = useMemo(() => threadsOf(markup), [markup]);
   const pending = threads.filter(isPending);
   /** A refusal often means that the page is out of date, so it reloads then too. */
-  const send = (/** @type {string} */ route, /** @type {object} */ body) => call(route, { path: { id: stored.id }, body }).finally(reload);
+  const send = (/** @type {string} */ route, /** @type {object} */ body) =>
+    call(route, { path: { id: stored.id }, body }).finally(reload);
   const decide = async (/** @type {string} */ decision, /** @type {Thread[]} */ decided) => {
     const [first] = decided;
     await send('decide', { [decision]: decided.map(({ id }) => id) });
@@ -54,7 +56,9 @@ function align(id) {
 
 function followText() {
   if (scrollY === 0) return document.querySelector('.margin')?.scrollTo(0, 0);
-  const first = [...document.querySelectorAll('.reader [data-threads]')].find((words) => words.getBoundingClientRect().top > 0);
+  const first = [...document.querySelectorAll('.reader [data-threads]')].find(
+    (words) => words.getBoundingClientRect().top > 0,
+  );
   return align(first?.getAttribute('data-threads')?.split(' ')[0]);
 }
 
@@ -69,11 +73,15 @@ export function Threads({ review, text }) {
     addEventListener('scroll', followText);
     return () => removeEventListener('scroll', followText);
   }, [active]);
-  const items = (/** @type {Thread[]} */ list) => list.map((thread) => html`<${ThreadItem} key=${thread.id} thread=${thread} review=${review} text=${text} />`);
+  const items = (/** @type {Thread[]} */ list) =>
+    list.map((thread) => html`<${ThreadItem} key=${thread.id} thread=${thread} review=${review} text=${text} />`);
   return html`<section class="threads" aria-label="Suggestions and comments">
     ${pending.length > 0 ? html`<ol>${items(pending)}</ol>` : html`<p class="quiet">Nothing waits for a decision.</p>`}
-    ${closed.length > 0 && html`<button type="button" class="link" aria-expanded=${String(showsClosed)}
-      onClick=${() => setShowsClosed(!showsClosed)}>${n(closed.length)} decided or resolved</button>`}
+    ${
+      closed.length > 0 &&
+      html`<button type="button" class="link" aria-expanded=${String(showsClosed)}
+      onClick=${() => setShowsClosed(!showsClosed)}>${n(closed.length)} decided or resolved</button>`
+    }
     ${showsClosed && html`<ol>${items(closed)}</ol>`}</section>`;
 }
 
@@ -88,15 +96,29 @@ export function Summary({ review }) {
   const round = rounds.at(-1);
   const stepper = (/** @type {Thread[]} */ list, /** @type {string} */ noun, tone = '') => {
     const next = list[(list.findIndex(({ id }) => id === review.active) + 1) % list.length];
-    return next && html`<button type="button" class="link ${tone}" onClick=${() => review.activate(next.id)}>${some(list.length, noun)}</button>`;
+    return (
+      next &&
+      html`<button type="button" class="link ${tone}" onClick=${() => review.activate(next.id)}>${some(list.length, noun)}</button>`
+    );
   };
-  return html`${round && round.notes.length > 0 && html`<div class="remarks" role="status"><h2>Also in <bdi>${round.file_name ?? 'their file'}</bdi></h2>
-      <ul>${round.notes.map((line) => html`<li>${line}</li>`)}</ul></div>`}
-    ${pending.length > 0 && html`<div class="row waiting">${stepper(suggestions, 'suggestion')}${stepper(comments, 'comment')}
+  return html`${
+    round &&
+    round.notes.length > 0 &&
+    html`<div class="remarks" role="status"><h2>Also in <bdi>${round.file_name ?? 'their file'}</bdi></h2>
+      <ul>${round.notes.map((line) => html`<li>${line}</li>`)}</ul></div>`
+  }
+    ${
+      pending.length > 0 &&
+      html`<div class="row waiting">${stepper(suggestions, 'suggestion')}${stepper(comments, 'comment')}
       ${stepper(untracked, 'untracked edit', 'warm')}${stepper(outdated, 'outdated suggestion', 'warm')}
-      ${suggestions.length > 1 && mayOn(stored, 'editor') && html`<span class="row push">
+      ${
+        suggestions.length > 1 &&
+        mayOn(stored, 'editor') &&
+        html`<span class="row push">
         ${open.length > 0 && html`<button type="button" class="button" onClick=${() => acceptAll(review, open)}>Accept all</button>`}
-        <button type="button" class="button" onClick=${() => rejectAll(review, suggestions)}>Reject all</button></span>`}</div>`}`;
+        <button type="button" class="button" onClick=${() => rejectAll(review, suggestions)}>Reject all</button></span>`
+      }</div>`
+    }`;
 }
 
 /** @param {Review} review @param {Thread[]} open */
@@ -104,12 +126,19 @@ function acceptAll(review, open) {
   const untracked = open.filter((one) => one.untracked).length;
   const body = html`<p>The text gets one new version with all of them.</p>
     ${untracked > 0 && html`<p class="warm">This includes ${some(untracked, 'edit')} that the other side did not track.</p>`}`;
-  ask(`Accept ${some(open.length, 'suggestion')}?`, body, { act: 'Accept all', done: () => review.decide('accept', open) });
+  ask(`Accept ${some(open.length, 'suggestion')}?`, body, {
+    act: 'Accept all',
+    done: () => review.decide('accept', open),
+  });
 }
 
 /** @param {Review} review @param {Thread[]} suggestions */
 const rejectAll = (review, suggestions) =>
-  ask(`Reject ${some(suggestions.length, 'suggestion')}?`, html`<p>The text stays as it is. You can reopen each of them.</p>`, {
-    act: 'Reject all',
-    done: () => review.decide('reject', suggestions),
-  });
+  ask(
+    `Reject ${some(suggestions.length, 'suggestion')}?`,
+    html`<p>The text stays as it is. You can reopen each of them.</p>`,
+    {
+      act: 'Reject all',
+      done: () => review.decide('reject', suggestions),
+    },
+  );

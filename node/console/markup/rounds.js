@@ -9,7 +9,8 @@ import { withUpload } from '../upload.js';
 
 /** @param {Props} props */
 export function TheirFile(props) {
-  const take = (/** @type {File[]} */ files) => (files.length === 1 ? receive(props, files[0]) : tell('Drop one file at a time'));
+  const take = (/** @type {File[]} */ files) =>
+    files.length === 1 ? receive(props, files[0]) : tell('Drop one file at a time');
   return html`<button type="button" class="button main" onClick=${() => receive(props)}>Their file</button>
     <${Drop} hint="Drop their Word file to see its changes" take=${take} />`;
 }
@@ -23,8 +24,12 @@ function receive({ review, versions, done }, dropped) {
     <${Field} label="Name for their untracked edits" name="author" maxlength="200" placeholder="The other side" />`;
   const compare = async (/** @type {FormData} */ form) => {
     const file = dropped ?? /** @type {File} */ (form.get('file'));
-    if (!/\.docx$/iu.test(file.name)) throw new Error('Only a Word file (.docx) can be compared. Save it in that format, or use “Upload a version”.');
-    const fields = { author: String(form.get('author')).trim() || undefined, base_version: Number(form.get('base') ?? versions[0].version) };
+    if (!/\.docx$/iu.test(file.name))
+      throw new Error('Only a Word file (.docx) can be compared. Save it in that format, or use “Upload a version”.');
+    const fields = {
+      author: String(form.get('author')).trim() || undefined,
+      base_version: Number(form.get('base') ?? versions[0].version),
+    };
     const { ids } = await withUpload(file, (id) => review.send('receiveRound', { file_id: id, ...fields }));
     done();
     tell(ids.length ? `${file.name} is ready for review` : `${file.name} has no new changes or comments`);

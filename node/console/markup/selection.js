@@ -5,7 +5,8 @@ import { matchesOf } from './ranges.js';
 
 /** @import { Span } from '../documents/blocks.js' */
 
-const pieces = () => /** @type {Text[]} */ ([...document.querySelectorAll('.reader [data-at]')].map((piece) => piece.firstChild));
+const pieces = () =>
+  /** @type {Text[]} */ ([...document.querySelectorAll('.reader [data-at]')].map((piece) => piece.firstChild));
 const startOf = (/** @type {Text} */ piece) => Number(piece.parentElement?.dataset.at);
 
 /** The browser's selection as a range of the shown text. @returns {Span | undefined} */
@@ -51,7 +52,8 @@ export function useSelection(report) {
       read();
     };
     document.addEventListener('selectionchange', read, { signal: stop.signal });
-    for (const type of ['mousedown', 'mouseup', 'dragend']) document.addEventListener(type, follow, { signal: stop.signal });
+    for (const type of ['mousedown', 'mouseup', 'dragend'])
+      document.addEventListener(type, follow, { signal: stop.signal });
     return () => stop.abort();
   }, []);
 }
@@ -67,9 +69,15 @@ export function Floating({ span, name, children }) {
     const place = () => {
       const range = span && domRangeOf(span);
       const frame = sheet.getBoundingClientRect();
-      const words = range?.getBoundingClientRect() ?? { left: frame.left, bottom: Math.max(frame.top, 0) + innerHeight / 4 };
+      const words = range?.getBoundingClientRect() ?? {
+        left: frame.left,
+        bottom: Math.max(frame.top, 0) + innerHeight / 4,
+      };
       element.style.setProperty('--top', `${words.bottom - frame.top}px`);
-      element.style.setProperty('--left', `${Math.max(0, Math.min(words.left - frame.left, frame.width - element.offsetWidth))}px`);
+      element.style.setProperty(
+        '--left',
+        `${Math.max(0, Math.min(words.left - frame.left, frame.width - element.offsetWidth))}px`,
+      );
       if (range) highlights?.set(name, new Highlight(range));
     };
     const observer = new ResizeObserver(place);

@@ -39,8 +39,13 @@ export function ThreadItem({ thread, review, text }) {
   };
   return html`<li id="thread-${id}" class="thread ${kindOf(thread)} ${isActive ? 'active' : ''}" onKeyDown=${closeOnEscape}>
     <button type="button" class="subject" aria-expanded=${String(isActive)} onClick=${toggle}><${Byline} ...${thread} />
-      ${changes ? changes.map((change) => html`<${ChangeLine} ...${change} text=${thread.state === 'open' ? text : undefined} />`)
-        : html`<q class="small quiet" dir="auto">${shortened(thread.quote ?? '')}</q>`}
+      ${
+        changes
+          ? changes.map(
+              (change) => html`<${ChangeLine} ...${change} text=${thread.state === 'open' ? text : undefined} />`,
+            )
+          : html`<q class="small quiet" dir="auto">${shortened(thread.quote ?? '')}</q>`
+      }
       <${Status} ...${thread} /></button>
     ${isActive && thread.entered_by && !thread.round && html`<p class="small quiet">Entered by <bdi>${nameOf(thread.entered_by)}</bdi></p>`}
     ${messages.map((message) => html`<${MessageItem} key=${message.id} message=${message} thread=${thread} review=${review} />`)}
@@ -79,11 +84,15 @@ function MessageItem({ message, thread, review }) {
   const isTheirs = Boolean(thread.round && (isFirst || message.entered_by));
   const mayDelete = review.active === thread.id && mayOn(review.stored, message.mine ? 'commenter' : 'editor');
   const remove = () =>
-    ask(isFirst ? 'Delete this comment and its replies?' : 'Delete this reply?', html`<p><q>${shortened(message.text)}</q></p>`, {
-      act: 'Delete',
-      grave: true,
-      done: () => review.send('decide', { delete: [message.id] }),
-    });
+    ask(
+      isFirst ? 'Delete this comment and its replies?' : 'Delete this reply?',
+      html`<p><q>${shortened(message.text)}</q></p>`,
+      {
+        act: 'Delete',
+        grave: true,
+        done: () => review.send('decide', { delete: [message.id] }),
+      },
+    );
   return html`<div class="message">${!isFirst && html`<${Byline} ...${message} />`}<p dir="auto">${message.text}</p>
     <div class="row small">${isInternal ? html`<span class="tag">Internal</span>` : html`<span class="quiet">${isTheirs ? 'From' : 'For'} the other side</span>`}
       ${mayDelete && html`<button type="button" class="link push" onClick=${remove}>Delete</button>`}</div></div>`;
@@ -95,8 +104,13 @@ function Decisions({ thread, review, hasDraft }) {
   const { changes, state, mine } = thread;
   const isEditor = mayOn(review.stored, 'editor');
   const decide = (/** @type {string} */ decision) =>
-    hasDraft && isPending(thread) ? tell('Add your reply first, or delete its text') : run(() => review.decide(decision, [thread]));
-  const button = (/** @type {string} */ decision, /** @type {string} */ label) => html`<button type="button" key=${decision}
+    hasDraft && isPending(thread)
+      ? tell('Add your reply first, or delete its text')
+      : run(() => review.decide(decision, [thread]));
+  const button = (
+    /** @type {string} */ decision,
+    /** @type {string} */ label,
+  ) => html`<button type="button" key=${decision}
     class=${decision === 'accept' ? 'button main' : 'button'} onClick=${() => decide(decision)}>${label}</button>`;
   const buttons = [
     changes && state === 'open' && isEditor && button('accept', 'Accept'),

@@ -45,6 +45,8 @@ export function placesOf(threads, active) {
     if (fits) changes.push(...own.map((change) => ({ ...change, ...label })));
     else anchors.push({ ...thread.range, ...label });
   }
-  changes.sort((a, b) => a.range.start - b.range.start || a.range.end - b.range.end || Number(a.thread) - Number(b.thread));
+  changes.sort(
+    (a, b) => a.range.start - b.range.start || a.range.end - b.range.end || Number(a.thread) - Number(b.thread),
+  );
   return { changes, anchors };
 }

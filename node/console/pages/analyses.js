@@ -3,7 +3,22 @@ import { Chart, figure } from '../analyses/chart.js';
 import { inWords } from '../analyses/words.js';
 import { call } from '../api.js';
 import { List, Table, act, bad, quiet, state, useRoute, write } from '../lists.js';
-import { Blank, Choice, Command, Field, Head, Loaded, Select, ask, html, n, some, tell, useData, when } from '../parts.js';
+import {
+  Blank,
+  Choice,
+  Command,
+  Field,
+  Head,
+  Loaded,
+  Select,
+  ask,
+  html,
+  n,
+  some,
+  tell,
+  useData,
+  when,
+} from '../parts.js';
 import { useState } from '../vendor.js';
 
 /** @import { Column, Row } from '../lists.js' */
@@ -50,22 +65,38 @@ export default function Analyses({ rest: [name] }) {
     <${List} route="sources" query=${{ order: 'asc', limit: 10 }} columns=${SOURCES} blank=${html`<${Blank} title="No sources yet">
       <p>A source, such as a host, begins with its first measurement.</p><${Command} text="skep analysis run anomaly SOURCE FILE" /><//>`} />
     <section class="part"><div class="row results-head"><h2>Last 7 days</h2>
-      <${Choice} label="Which analyses" options=${[['anomaly', 'Anomalies'], ['threat', 'Threats'], ['', 'All']]} value=${verdict} pick=${setVerdict} /></div>
+      <${Choice} label="Which analyses" options=${[
+        ['anomaly', 'Anomalies'],
+        ['threat', 'Threats'],
+        ['', 'All'],
+      ]} value=${verdict} pick=${setVerdict} /></div>
       <${List} key=${verdict} route="analyses" query=${{ verdict, limit: 10 }} columns=${[['Source', (/** @type {Row} */ one) => link(one.source), 'wrap'], ...ANALYSES]} blank=${quiet('There are none.')} /></section>`;
 }
 
 /** @type {(source: string, then?: () => void) => void} */
-const analyse = (source, then) => ask('Analyse', html`<div class="fields"><${Field} label="Source" name="source" defaultValue=${source} required />
-    <${Select} label="Look for" name="type" options=${[['anomaly', 'an anomaly in numbers'], ['threat', 'a threat in an event']]} /></div>
-  <${Field} label="Data, as JSON" name="data" defaultValue='{"cpu": 31.5}' required />`, {
-  act: 'Analyse',
-  command: 'skep analysis run TYPE SOURCE FILE',
-  done: async (/** @type {Row} */ form) => {
-    const { verdict, score, ignored } = await write('analyse', { body: { ...Object.fromEntries(form), data: JSON.parse(form.get('data')) } });
-    then?.();
-    tell(`The verdict is ${verdict}, with a score of ${score.toFixed(2)}${ignored ? `. Ignored ${omissions(ignored)}` : ''}`);
-  },
-});
+const analyse = (source, then) =>
+  ask(
+    'Analyse',
+    html`<div class="fields"><${Field} label="Source" name="source" defaultValue=${source} required />
+    <${Select} label="Look for" name="type" options=${[
+      ['anomaly', 'an anomaly in numbers'],
+      ['threat', 'a threat in an event'],
+    ]} /></div>
+  <${Field} label="Data, as JSON" name="data" defaultValue='{"cpu": 31.5}' required />`,
+    {
+      act: 'Analyse',
+      command: 'skep analysis run TYPE SOURCE FILE',
+      done: async (/** @type {Row} */ form) => {
+        const { verdict, score, ignored } = await write('analyse', {
+          body: { ...Object.fromEntries(form), data: JSON.parse(form.get('data')) },
+        });
+        then?.();
+        tell(
+          `The verdict is ${verdict}, with a score of ${score.toFixed(2)}${ignored ? `. Ignored ${omissions(ignored)}` : ''}`,
+        );
+      },
+    },
+  );
 
 /** The newest analyses of a source, oldest first. @type {(name: string, abort: AbortSignal) => Promise<Row[]>} */
 async function recent(name, abort) {
@@ -76,7 +107,10 @@ async function recent(name, abort) {
     page = await call('analyses', { abort, query: { order: 'desc', limit: 1000, cursor: page.next_cursor } });
     found.push(...page.data.filter((/** @type {Row} */ one) => one.source === name));
   }
-  return found.slice(0, POINTS_MAX).reverse().sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+  return found
+    .slice(0, POINTS_MAX)
+    .reverse()
+    .sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
 }
 
 /** @param {{ name: string }} props */
@@ -95,11 +129,14 @@ function Source({ name }) {
 
 /** @param {{ baseline: Row, all: Row[] }} props */
 function Baseline({ baseline: { name, mean, deviation }, all }) {
-  const points = all.flatMap(({ at, indicators }) => indicators
-    .filter((/** @type {Row} */ one) => one.name === name && one.basis !== 'rule')
-    .map((/** @type {Row} */ one) => ({ ...one, at, finding: one.weight >= FINDING })));
+  const points = all.flatMap(({ at, indicators }) =>
+    indicators
+      .filter((/** @type {Row} */ one) => one.name === name && one.basis !== 'rule')
+      .map((/** @type {Row} */ one) => ({ ...one, at, finding: one.weight >= FINDING })),
+  );
   const head = html`<h2>${name}</h2>${quiet(`usually ${figure(mean)}, with a deviation of ${figure(deviation)}`)}`;
-  if (points.length === 0) return html`<section class="part"><div class="row">${head}</div>${quiet('Values are drawn once the source has learnt: after 100 measurements or 3 days.')}</section>`;
+  if (points.length === 0)
+    return html`<section class="part"><div class="row">${head}</div>${quiet('Values are drawn once the source has learnt: after 100 measurements or 3 days.')}</section>`;
   const band = [mean - 2 * deviation, mean + 2 * deviation];
   return html`<section class="part"><${Chart} name=${name} points=${points} band=${band}>${head}<//></section>`;
 }

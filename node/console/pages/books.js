@@ -27,7 +27,9 @@ function Overview() {
   const summary = useRoute('books', {}, BOOKS_MS);
   const [list, setList] = useState('Overdue');
   return html`<${Head} title="Books" text="The invoices and payments of all tenants, also of deleted ones. Revenue is without tax, credits and refunds." />
-    <${Loaded} data=${summary}>${(/** @type {Row} */ all) => html`<dl class="figures"><div><dt>Revenue</dt><dd>${money(all.revenue_minor)}</dd></div>${balances(all)}
+    <${Loaded} data=${summary}>${(
+      /** @type {Row} */ all,
+    ) => html`<dl class="figures"><div><dt>Revenue</dt><dd>${money(all.revenue_minor)}</dd></div>${balances(all)}
       <div><dt>Customers suspended</dt><dd>${n(all.suspended)} of ${n(all.customers)}</dd></div></dl><${Months} ...${all} />`}<//>
     <div class="part"><${Choice} label="List" options=${Object.keys(LISTS).map((name) => [name, name])} value=${list} pick=${setList} /></div>
     <${BookList} key=${list} ...${LISTS[list]} /><${Terms} />`;
@@ -40,7 +42,11 @@ function Months({ months, currency }) {
   /** @type {Column[]} */
   const columns = [
     ['Month', (one) => one.period],
-    ['Revenue', ({ revenue_minor: revenue }) => html`<div class="quota"><${Bar} thin label="Share of the best month" parts=${[[revenue / most, 'used']]} />${money(revenue)}</div>`],
+    [
+      'Revenue',
+      ({ revenue_minor: revenue }) =>
+        html`<div class="quota"><${Bar} thin label="Share of the best month" parts=${[[revenue / most, 'used']]} />${money(revenue)}</div>`,
+    ],
     amountColumn('Invoiced', 'invoiced_minor'),
     amountColumn('Open', 'open_minor'),
     amountColumn('Received', 'received_minor'),

@@ -28,12 +28,17 @@ import { useEffect, useLayoutEffect, useRef, useState } from '../vendor.js';
 
 const VERSIONS_MAX = 1_000;
 const OCR_POLL_MS = 5_000;
-const PANELS = [['review', 'Review'], ['history', 'History']];
+const PANELS = [
+  ['review', 'Review'],
+  ['history', 'History'],
+];
 
 /** The notes of the server's reader on a file. @param {Stored} stored */
 export const notesOf = ({ note, ocr, unread = [] }) => [
   ...(note?.split('\n') ?? []),
-  ...(ocr === 'pending' ? ['OCR is reading the scanned pages. The document then gets another version.'] : unread.map(({ part, reason }) => `not read: ${part}: ${reason}`)),
+  ...(ocr === 'pending'
+    ? ['OCR is reading the scanned pages. The document then gets another version.']
+    : unread.map(({ part, reason }) => `not read: ${part}: ${reason}`)),
 ];
 
 /** @param {string} id @param {AbortSignal} abort */
@@ -101,11 +106,12 @@ function Page({ stored, versions, markup, reload }) {
     <div class=${`document ${redline ? 'editing' : ''}`}>
       <div>${view.to < newest && html`<${Older} review=${review} history=${history} showNew=${showNew} />`}
         ${isReview && html`<${Summary} review=${review} />`}
-        <${Loaded} data=${content}>${() => html`<${Sheet} content=${content.value} review=${review} editSelection=${editSelection} done=${showWritten}>${
-          redline
-            ? html`<b class=${preview ? 'warm' : ''}>${preview ? 'Preview, not stored yet' : `Version ${newest}`}</b>`
-            : html`<${Compare} ...${history} />`
-        }<//>`}<//></div>
+        <${Loaded} data=${content}>${() =>
+          html`<${Sheet} content=${content.value} review=${review} editSelection=${editSelection} done=${showWritten}>${
+            redline
+              ? html`<b class=${preview ? 'warm' : ''}>${preview ? 'Preview, not stored yet' : `Version ${newest}`}</b>`
+              : html`<${Compare} ...${history} />`
+          }<//>`}<//></div>
       <div class="margin">${
         redline
           ? html`<${Redline} id=${id} version=${newest} draft=${redline} setDraft=${setRedline} preview=${preview} setPreview=${setPreview}
@@ -124,7 +130,12 @@ const mayUpload = (stored) => mayOn(stored, 'editor') && may('documents:write');
 function Heading({ review, history: { versions, view, show }, openRedline }) {
   const { stored, reload } = review;
   const mayAsk = may(session.value?.operator ? 'documents:write' : 'documents:read');
-  const about = [`Version ${stored.version}`, some(stored.characters, 'character'), stored.collection && `in ${stored.collection}`, stored.restricted && 'restricted'];
+  const about = [
+    `Version ${stored.version}`,
+    some(stored.characters, 'character'),
+    stored.collection && `in ${stored.collection}`,
+    stored.restricted && 'restricted',
+  ];
   return html`<${Head} title=${titleOf(stored)} text=${html`<span class="about">${about.filter(Boolean).join(', ')}</span> <${Filing} review=${review} />`}>
     ${mayAsk && html`<a class="button" href=${searchOf({ kind: 'answer', only: stored.id })}>Ask</a>`}
     ${mayOn(stored, 'editor') && html`<button type="button" class="button" onClick=${openRedline}>Redline</button>`}
@@ -134,7 +145,9 @@ function Heading({ review, history: { versions, view, show }, openRedline }) {
 }
 
 /** @param {{ notes: string[] }} props */
-const Notes = ({ notes }) => notes.length > 0 && html`<div class="remarks" role="status"><h2>Notes on the file</h2>
+const Notes = ({ notes }) =>
+  notes.length > 0 &&
+  html`<div class="remarks" role="status"><h2>Notes on the file</h2>
   <ul>${notes.map((line) => html`<li>${line}</li>`)}</ul></div>`;
 
 /** @param {Props} props */
@@ -158,8 +171,12 @@ function Panels({ review, history, isReview, showNew, text }) {
     review.activate();
     if (next === 'review') history.show();
   };
-  const hint = mayOn(stored, 'commenter') && html`<p class="quiet">Select words to ${mayOn(stored, 'editor') && 'edit them, '}suggest a change or comment.</p>`;
-  const upload = mayUpload(stored) && html`<button type="button" class="link" onClick=${() => uploadVersion(review, showNew)}>Upload a version</button>`;
+  const hint =
+    mayOn(stored, 'commenter') &&
+    html`<p class="quiet">Select words to ${mayOn(stored, 'editor') && 'edit them, '}suggest a change or comment.</p>`;
+  const upload =
+    mayUpload(stored) &&
+    html`<button type="button" class="link" onClick=${() => uploadVersion(review, showNew)}>Upload a version</button>`;
   return html`${threads.length > 0 ? html`<div><${Choice} label="Beside the text" options=${PANELS} value=${panel} pick=${pick} /></div>` : hint}
     ${panel === 'review' ? html`<${Threads} review=${review} text=${text} />` : html`<${Versions} ...${history}>${upload}<//>`}`;
 }

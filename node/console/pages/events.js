@@ -11,13 +11,24 @@ const PAGES = { job: 'jobs', document: 'documents', pipeline: 'pipelines' };
 /** @param {Row} event */
 function subject({ type, data }) {
   const page = type !== 'document.deleted' && data?.id && PAGES[type.split('.')[0]];
-  return page ? html`<a class="id" href=${`#/${page}/${data.id}`}>${data.id}</a>` : html`<code>${JSON.stringify(data).slice(0, 200)}</code>`;
+  return page
+    ? html`<a class="id" href=${`#/${page}/${data.id}`}>${data.id}</a>`
+    : html`<code>${JSON.stringify(data).slice(0, 200)}</code>`;
 }
 
 /** @type {Column[]} */
-const EVENT = [['Number', (one) => n(one.seq)], ['Time', (one) => when(one.timestamp)], ['Type', (one) => one.type], ['About', subject, 'wrap']];
+const EVENT = [
+  ['Number', (one) => n(one.seq)],
+  ['Time', (one) => when(one.timestamp)],
+  ['Type', (one) => one.type],
+  ['About', subject, 'wrap'],
+];
 /** @type {Column[]} */
-const READER = [['Reader', (one) => one.name, 'wrap'], ['Last event', (one) => n(one.seq), 'num'], ['Stored', (one) => when(one.updated_at)]];
+const READER = [
+  ['Reader', (one) => one.name, 'wrap'],
+  ['Last event', (one) => n(one.seq), 'num'],
+  ['Stored', (one) => when(one.updated_at)],
+];
 
 export default function Events() {
   const [types, setTypes] = useState('');

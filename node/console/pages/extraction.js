@@ -22,18 +22,31 @@ export default function Extraction() {
     try {
       const read = (/** @type {Row} */ input) => call('extract', { body: { ...input, format: form.get('format') } });
       const given = form.get(from);
-      setOutcome({ found: await (given instanceof File ? withUpload(given, (id) => read({ file_id: id })) : read({ [from]: given })) });
+      setOutcome({
+        found: await (given instanceof File
+          ? withUpload(given, (id) => read({ file_id: id }))
+          : read({ [from]: given })),
+      });
     } catch (error) {
       setOutcome({ problem: error });
     }
   };
-  const sources = [['url', 'URL'], ['html', 'HTML'], ...(may('jobs:write') && may('jobs:read') ? [['file', 'File']] : [])];
+  const sources = [
+    ['url', 'URL'],
+    ['html', 'HTML'],
+    ...(may('jobs:write') && may('jobs:read') ? [['file', 'File']] : []),
+  ];
   return html`<${Head} title="Extraction" text="The main content of a page or a file, without menus and banners. It is billed as one document.">
       <${Choice} label="Input" options=${sources} value=${from} pick=${setFrom} /><//>
-    <form class="request" onSubmit=${extract}>${from === 'html'
-      ? html`<label><span>HTML</span><textarea class="field id wrap" name="html" rows="4" required defaultValue=${SAMPLE}></textarea></label>`
-      : html`<${Field} key=${from} label=${from === 'url' ? 'URL of a page' : 'File'} name=${from} type=${from} required />`}
-      <${Select} label="Format" name="format" options=${[['markdown', 'Markdown'], ['text', 'Text']]} />
+    <form class="request" onSubmit=${extract}>${
+      from === 'html'
+        ? html`<label><span>HTML</span><textarea class="field id wrap" name="html" rows="4" required defaultValue=${SAMPLE}></textarea></label>`
+        : html`<${Field} key=${from} label=${from === 'url' ? 'URL of a page' : 'File'} name=${from} type=${from} required />`
+    }
+      <${Select} label="Format" name="format" options=${[
+        ['markdown', 'Markdown'],
+        ['text', 'Text'],
+      ]} />
       <button class="button main" disabled=${busy}>Extract</button></form>
     <div class="part">${busy && html`<${Pending} />`}${problem && html`<${Wrong} problem=${problem} />`}${found && html`<${Result} ...${found} />`}</div>`;
 }

@@ -3,7 +3,22 @@ import { Chart } from '../analyses/chart.js';
 import { inWords } from '../analyses/words.js';
 import { call } from '../api.js';
 import { Pager, act, quiet, write } from '../lists.js';
-import { Blank, Choice, Command, Field, Head, Loaded, State, ask, html, n, some, useData, useSettled, when } from '../parts.js';
+import {
+  Blank,
+  Choice,
+  Command,
+  Field,
+  Head,
+  Loaded,
+  State,
+  ask,
+  html,
+  n,
+  some,
+  useData,
+  useSettled,
+  when,
+} from '../parts.js';
 import { useState } from '../vendor.js';
 
 /** @import { Row } from '../lists.js' */
@@ -81,7 +96,10 @@ async function worstFirst(statuses, source, abort) {
     /** @type {Row} */
     let page = { has_more: true };
     for (let read = 0; page.has_more && read < READ_MAX; read += page.data.length) {
-      page = await call('incidents', { abort, query: { status, source, order: 'desc', limit: READ_MAX - read, cursor: page.next_cursor } });
+      page = await call('incidents', {
+        abort,
+        query: { status, source, order: 'desc', limit: READ_MAX - read, cursor: page.next_cursor },
+      });
       for (const one of page.data) byId.set(one.id, one);
     }
     hasMore ||= page.has_more;
@@ -103,9 +121,12 @@ function Incident({ one, reload }) {
       <a href=${`#/analyses/${encodeURIComponent(one.source)}`}>${one.source}</a></p>
     ${one.note && html`<p><q>${one.note}</q></p>`}
     ${one.points.length > 0 && html`<${Chart} name=${one.subject} points=${one.points} />`}
-    ${one.lines.length > 0 && html`<ul class="evidence" aria-label="Lines">${one.lines.map(
-      (/** @type {Row} */ { at, text }) => html`<li>${quiet(when(at))}<code>${text}</code></li>`,
-    )}</ul>`}</article>`;
+    ${
+      one.lines.length > 0 &&
+      html`<ul class="evidence" aria-label="Lines">${one.lines.map(
+        (/** @type {Row} */ { at, text }) => html`<li>${quiet(when(at))}<code>${text}</code></li>`,
+      )}</ul>`
+    }</article>`;
 }
 
 /** @param {Row} incident */

@@ -4,61 +4,100 @@ import { List, act, bad, quiet, state, useRoute, write } from '../lists.js';
 import { Bar, Facts, Field, Head, Loaded, ask, currency, html, n, when } from '../parts.js';
 
 /** @import { Column, Row } from '../lists.js' */
-const STEPS = [{ name: 'read', type: 'extract' }, { name: 'scan', type: 'scan' }, { name: 'store', type: 'store' }];
+const STEPS = [
+  { name: 'read', type: 'extract' },
+  { name: 'scan', type: 'scan' },
+  { name: 'store', type: 'store' },
+];
 const COUNTED = ['created', 'changed', 'unchanged', 'deleted', 'superseded', 'quarantined', 'failed', 'not_reached'];
 
 /** @param {Row} [pipeline] */
-const edit = (pipeline) => ask(pipeline ? 'Change the pipeline' : 'New pipeline', html`
+const edit = (pipeline) =>
+  ask(
+    pipeline ? 'Change the pipeline' : 'New pipeline',
+    html`
   <${Field} label="Name" name="name" defaultValue=${pipeline?.name} readonly=${Boolean(pipeline)} required autofocus />
-  <label><span>The steps, as JSON</span><textarea class="field id wrap" name="steps" rows="12" required defaultValue=${JSON.stringify(pipeline?.steps ?? STEPS, null, 2)}></textarea></label>`, {
-  act: 'Save',
-  command: 'skep pipeline put NAME STEPS.json',
-  done: (/** @type {Row} */ form) => write('putPipeline', {
-    path: { name: form.get('name').trim() },
-    headers: pipeline ? { 'If-Match': `"${pipeline.version}"` } : { 'If-None-Match': '*' },
-    body: { steps: JSON.parse(form.get('steps')), overlap: pipeline?.overlap, time_limit_s: pipeline?.time_limit_s },
-  }, 'The pipeline is saved'),
-});
+  <label><span>The steps, as JSON</span><textarea class="field id wrap" name="steps" rows="12" required defaultValue=${JSON.stringify(pipeline?.steps ?? STEPS, null, 2)}></textarea></label>`,
+    {
+      act: 'Save',
+      command: 'skep pipeline put NAME STEPS.json',
+      done: (/** @type {Row} */ form) =>
+        write(
+          'putPipeline',
+          {
+            path: { name: form.get('name').trim() },
+            headers: pipeline ? { 'If-Match': `"${pipeline.version}"` } : { 'If-None-Match': '*' },
+            body: {
+              steps: JSON.parse(form.get('steps')),
+              overlap: pipeline?.overlap,
+              time_limit_s: pipeline?.time_limit_s,
+            },
+          },
+          'The pipeline is saved',
+        ),
+    },
+  );
 
 /** @param {Row} pipeline */
-const start = ({ name }) => ask('Start a run', html`<label><span>URLs, one in each line, unless the pipeline needs none</span><textarea class="field id wrap" name="urls" rows="4"></textarea></label>`, {
-  act: 'Start',
-  command: 'skep pipeline run NAME --page URL',
-  done: async (/** @type {Row} */ form) => {
-    const urls = form.get('urls').split(/\s+/u).filter(Boolean);
-    const { id } = await write('startRun', { path: { name }, body: urls.length > 0 ? { urls } : {} });
-    location.hash = `#/pipelines/${id}`;
-  },
-});
+const start = ({ name }) =>
+  ask(
+    'Start a run',
+    html`<label><span>URLs, one in each line, unless the pipeline needs none</span><textarea class="field id wrap" name="urls" rows="4"></textarea></label>`,
+    {
+      act: 'Start',
+      command: 'skep pipeline run NAME --page URL',
+      done: async (/** @type {Row} */ form) => {
+        const urls = form.get('urls').split(/\s+/u).filter(Boolean);
+        const { id } = await write('startRun', { path: { name }, body: urls.length > 0 ? { urls } : {} });
+        location.hash = `#/pipelines/${id}`;
+      },
+    },
+  );
 
 /** @param {Row} pipeline */
-const remove = ({ name }) => ask('Delete this pipeline?', html`<p><b>${name}</b> is deleted. Its runs stay, and its schedules can no longer start one.</p>`, {
-  act: 'Delete the pipeline',
-  grave: true,
-  done: () => write('deletePipeline', { path: { name } }, 'The pipeline is deleted'),
-});
+const remove = ({ name }) =>
+  ask(
+    'Delete this pipeline?',
+    html`<p><b>${name}</b> is deleted. Its runs stay, and its schedules can no longer start one.</p>`,
+    {
+      act: 'Delete the pipeline',
+      grave: true,
+      done: () => write('deletePipeline', { path: { name } }, 'The pipeline is deleted'),
+    },
+  );
 
 /** @param {string} id @param {Row} rejected */
-const release = (id, rejected) => ask('Release this text?', html`<p>The next run stores it, unless it changes.</p>${passagesOf(rejected)}`, {
-  act: 'Release the text',
-  command: 'skep run release ID DOC',
-  done: () => write('releaseRun', { path: { id }, body: { ids: [rejected.id] } }, 'The text is released'),
-});
+const release = (id, rejected) =>
+  ask('Release this text?', html`<p>The next run stores it, unless it changes.</p>${passagesOf(rejected)}`, {
+    act: 'Release the text',
+    command: 'skep run release ID DOC',
+    done: () => write('releaseRun', { path: { id }, body: { ids: [rejected.id] } }, 'The text is released'),
+  });
 
 /** @param {Row} rejected */
-const passagesOf = ({ passages = [] }) => passages.map((/** @type {string} */ text) => html`<p class="small wrap"><q>${text.replace(/\p{Cf}/gu, '\ufffd')}</q></p>`);
+const passagesOf = ({ passages = [] }) =>
+  passages.map(
+    (/** @type {string} */ text) => html`<p class="small wrap"><q>${text.replace(/\p{Cf}/gu, '\ufffd')}</q></p>`,
+  );
 
 /** @param {Row} run */
 const stateOf = (run) => state(run.queued ? 'queued' : run.status);
 
 /** @param {Row} run */
-const summaryOf = ({ summary }) => COUNTED.filter((name) => summary[name] > 0).map((name) => `${n(summary[name])} ${name.replace('_', ' ')}`).join(', ') || quiet('none');
+const summaryOf = ({ summary }) =>
+  COUNTED.filter((name) => summary[name] > 0)
+    .map((name) => `${n(summary[name])} ${name.replace('_', ' ')}`)
+    .join(', ') || quiet('none');
 
 /** @type {Column[]} */
 const PIPELINE = [
   ['Pipeline', (one) => one.name, 'wrap'],
   ['Steps', (one) => one.steps.map((/** @type {Row} */ step) => step.name).join(', '), 'wrap'],
-  ['', (one) => html`<span class="row">${act('Run', () => start(one), 'link')}${act('Change', () => edit(one), 'link')}${act('Delete', () => remove(one), 'link bad')}</span>`],
+  [
+    '',
+    (one) =>
+      html`<span class="row">${act('Run', () => start(one), 'link')}${act('Change', () => edit(one), 'link')}${act('Delete', () => remove(one), 'link bad')}</span>`,
+  ],
 ];
 /** @type {Column[]} */
 const RUN = [
@@ -88,14 +127,29 @@ function columnsOf(steps) {
 }
 
 /** @param {Row} step */
-function stepOf({ name, type, needs, status, counts: { total, done, failed, quarantined, partly_read: partly }, error, recall, job_id: job }) {
+function stepOf({
+  name,
+  type,
+  needs,
+  status,
+  counts: { total, done, failed, quarantined, partly_read: partly },
+  error,
+  recall,
+  job_id: job,
+}) {
   const counted = `${n(done)} of ${n(total)} done`;
   return html`<div class="step" role="group" aria-label=${`Step ${name}`}>
     <b>${job ? html`<a href=${`#/jobs/${job}`}>${name}</a>` : name}</b>
     <span class="small quiet">${type}${needs.length > 0 && `, after ${needs.join(' and ')}`}</span>
     ${state(status)}
-    ${total > 0 && html`<${Bar} thin label=${counted} parts=${[[done / total, 'used'], [failed / total, 'over']]} />
-      <span>${counted}${quarantined > 0 && `, ${n(quarantined)} quarantined`}${partly > 0 && `, ${n(partly)} partly read`}${failed > 0 && bad(`, ${n(failed)} failed`)}</span>`}
+    ${
+      total > 0 &&
+      html`<${Bar} thin label=${counted} parts=${[
+        [done / total, 'used'],
+        [failed / total, 'over'],
+      ]} />
+      <span>${counted}${quarantined > 0 && `, ${n(quarantined)} quarantined`}${partly > 0 && `, ${n(partly)} partly read`}${failed > 0 && bad(`, ${n(failed)} failed`)}</span>`
+    }
     ${recall !== null && html`<span>Recall ${recall.toFixed(2)}</span>`}${bad(error)}</div>`;
 }
 
@@ -109,8 +163,14 @@ function Run({ id }) {
     ${['running', 'failed'].includes(run?.status) && act('Cancel', () => write('cancelRun', { path, body: {} }, 'The run is cancelled'), 'button grave')}<//>
     <${Loaded} data=${data}>${() => html`<ol class="graph">${columnsOf(run.steps).map((steps) => html`<li>${steps.map(stepOf)}</li>`)}</ol>
       ${run.error && html`<p>${bad(run.error)}</p>`}
-      <${Facts} rows=${[['Documents', summaryOf(run)], ['Cost', currency.value ? price(run.summary.cost_micros) : `${n(run.summary.cost_micros)} micros`],
-        ['Started', when(run.created_at)], run.ended_at ? ['Ended', when(run.ended_at)] : ['Expected end', run.estimated_end_at ? when(run.estimated_end_at) : quiet('unknown')]]} />
+      <${Facts} rows=${[
+        ['Documents', summaryOf(run)],
+        ['Cost', currency.value ? price(run.summary.cost_micros) : `${n(run.summary.cost_micros)} micros`],
+        ['Started', when(run.created_at)],
+        run.ended_at
+          ? ['Ended', when(run.ended_at)]
+          : ['Expected end', run.estimated_end_at ? when(run.estimated_end_at) : quiet('unknown')],
+      ]} />
       <section class="part"><h2>Rejected documents</h2>
         <${List} key=${run.status} route="rejected" path=${path} query=${{ order: 'asc' }} columns=${rejectedColumns(id)} blank=${quiet('No step has rejected one.')} /></section>`}<//>`;
 }

@@ -11,12 +11,19 @@ export default pageOf({
   text: 'A schedule submits the same job at fixed times. No failover repeats or loses a tick.',
   name: (one) => one.job_name ?? one.pipeline ?? one.id,
   columns: [
-    ['When', (one) => (one.cron ? html`<code>${one.cron}</code> ${quiet(one.time_zone)}` : every(one.every_s)), 'words'],
+    [
+      'When',
+      (one) => (one.cron ? html`<code>${one.cron}</code> ${quiet(one.time_zone)}` : every(one.every_s)),
+      'words',
+    ],
     ['Next run', (one) => (one.next_run_at ? when(one.next_run_at) : quiet('none'))],
     ['Jobs', (one) => n(one.submitted), 'num'],
     ['Missed', (one) => (one.missed ? bad(n(one.missed)) : quiet('0')), 'num'],
   ],
-  facts: (one) => [['Type of job', one.job_type], ['Of overdue ticks', CATCH_UP[/** @type {'all'} */ (one.catch_up)]]],
+  facts: (one) => [
+    ['Type of job', one.job_type],
+    ['Of overdue ticks', CATCH_UP[/** @type {'all'} */ (one.catch_up)]],
+  ],
   acts: ({ id }) => act('Run now', () => write('runSchedule', { path: { id } }, 'A run is added'), 'button main'),
   form: {
     command: '--cron "30 2 * * MON-FRI" JOB.json',
@@ -28,7 +35,9 @@ export default pageOf({
     body: (form) => {
       const time = form.get('when').trim();
       const job = JSON.parse(form.get('job'));
-      const ticks = /^\d+$/u.test(time) ? { every_s: Number(time) } : { cron: time, time_zone: form.get('zone').trim() };
+      const ticks = /^\d+$/u.test(time)
+        ? { every_s: Number(time) }
+        : { cron: time, time_zone: form.get('zone').trim() };
       return { ...ticks, catch_up: form.get('catch_up'), job: { ...job, name: form.get('name').trim() || job?.name } };
     },
   },
@@ -40,7 +49,14 @@ export default pageOf({
       ['Due', (one) => when(one.due_at)],
       ['Status', (one) => state(one.status)],
       ['Cause', (one) => (one.ticks ? some(one.ticks, 'tick') : 'on request')],
-      ['Job', ({ job_id: job, run_id: run, error }) => (job || run ? html`<a class="id" href=${run ? `#/pipelines/${run}` : `#/jobs/${job}`}>${run ?? job}</a>` : bad(error)), 'wrap'],
+      [
+        'Job',
+        ({ job_id: job, run_id: run, error }) =>
+          job || run
+            ? html`<a class="id" href=${run ? `#/pipelines/${run}` : `#/jobs/${job}`}>${run ?? job}</a>`
+            : bad(error),
+        'wrap',
+      ],
     ],
   }),
 });

@@ -32,7 +32,9 @@ const REFUSALS = {
 export default function SignIn() {
   const [{ view, note, email, tenant }, go] = useState({ view: 'start' });
   /** @type {Row} */
-  const { value: offers = {} } = useData((/** @type {AbortSignal} */ abort) => call('signInOptions', { abort, key: null }));
+  const { value: offers = {} } = useData((/** @type {AbortSignal} */ abort) =>
+    call('signInOptions', { abort, key: null }),
+  );
   const link = arrival.value;
   /** @type {View['back']} */
   const back = (text, address, home) => {
@@ -66,21 +68,27 @@ function Form({ title, act, done, back, wrong: first = '', note, more, below, ch
 /** @param {Row} problem */
 function inWords({ status, code, retry_after_ms: wait, errors, message }) {
   if (code in REFUSALS) return REFUSALS[code];
-  if (status === 429 && wait) return `Too many attempts. Try again in ${span(wait)}, at ${clock(Date.now() + wait).slice(0, 5)}.`;
+  if (status === 429 && wait)
+    return `Too many attempts. Try again in ${span(wait)}, at ${clock(Date.now() + wait).slice(0, 5)}.`;
   return errors?.map((/** @type {Row} */ { pointer, detail }) => `${pointer.slice(1)} ${detail}`).join('; ') || message;
 }
 
 /** Gives a problem of this status other words. @type {(status: number, text: string) => (problem: Row) => Promise<never>} */
 const meaning = (status, text) => (problem) => Promise.reject(problem.status === status ? new Error(text) : problem);
 const Mail = (/** @type {object} */ props) => html`<${Address} autocomplete="username" ...${props} />`;
-const Tenant = (/** @type {object} */ props) => html`<${Field} label="Organisation (optional)" name="named" autocomplete="off" placeholder="Its domain or id" ...${props} />`;
-const Key = () => html`<details open=${ended.value === NOT_VALID}><summary class="small quiet">Use a key instead</summary>
+const Tenant = (/** @type {object} */ props) =>
+  html`<${Field} label="Organisation (optional)" name="named" autocomplete="off" placeholder="Its domain or id" ...${props} />`;
+const Key =
+  () => html`<details open=${ended.value === NOT_VALID}><summary class="small quiet">Use a key instead</summary>
   <${Field} label="Key" name="key" class="field id" type="password" autocomplete="off" placeholder="sk_live_… or sk_admin_…" aria-describedby="why" /></details>`;
-const Keep = () => html`<label class="row"><input type="checkbox" name="keep" /><span>Stay signed in on this browser</span></label>`;
+const Keep = () =>
+  html`<label class="row"><input type="checkbox" name="keep" /><span>Stay signed in on this browser</span></label>`;
 
 /** @param {object} body @param {boolean} keep */
 async function signInAs(body, keep) {
-  const answer = await call('createSession', { key: null, once: true, body }).catch(meaning(401, 'The mail address or the password is wrong.'));
+  const answer = await call('createSession', { key: null, once: true, body }).catch(
+    meaning(401, 'The mail address or the password is wrong.'),
+  );
   await begin(Tokens.of(answer), keep);
 }
 
@@ -105,24 +113,36 @@ function Start({ offers, note, email, tenant, go }) {
     const credentials = { email: form.get('email'), password, tenant: named, code: textOf(form, 'code') };
     return signInAs(credentials, form.has('keep')).catch((problem) => {
       if (problem.code === 'code_required') return setAsksCode(true);
-      if (problem.code === 'second_factor_missing') return setUpFactor(credentials, form.has('keep'), 'Your organisation demands a second factor.');
+      if (problem.code === 'second_factor_missing')
+        return setUpFactor(credentials, form.has('keep'), 'Your organisation demands a second factor.');
       if (asksCode) throw problem;
       // The cluster does not find every tenant of an address by itself.
       setAsksTenant(!problem.tenants);
       if (!problem.tenants) throw problem;
-      setTenants(problem.tenants.map((/** @type {string} */ id, /** @type {number} */ i) => ({ id, name: problem.tenant_names?.[i] })));
+      setTenants(
+        problem.tenants.map((/** @type {string} */ id, /** @type {number} */ i) => ({
+          id,
+          name: problem.tenant_names?.[i],
+        })),
+      );
     });
   };
   /** @type {(view: string) => (event: Row) => void} */
   const to = (view) => (event) => go({ view, email: event.target.form.elements.email.value });
-  const isDistinct = (/** @type {string} */ name) => name && tenants.filter((/** @type {Row} */ one) => one.name === name).length === 1;
+  const isDistinct = (/** @type {string} */ name) =>
+    name && tenants.filter((/** @type {Row} */ one) => one.name === name).length === 1;
   const more = html`<button type="button" class="button" onClick=${to('sso')}>Single sign-on</button>
     ${offers.signup && html`<button type="button" class="link" onClick=${to('signup')}>Sign up</button>`}`;
   return html`<${Form} act="Sign in" done=${done} more=${more} below=${html`<${Key} />`} wrong=${note ? '' : ended.value} note=${note}>
     <${Mail} required=${false} defaultValue=${email} onInput=${startOver} />
     <${Field} label="Password" name="password" type="password" autocomplete="current-password" onInput=${startOver} />
-    ${tenants.length > 0 && html`<fieldset><legend>This password opens several organisations. Choose one.</legend>${tenants.map(
-      (/** @type {Row} */ { id, name }, /** @type {number} */ i) => html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="wrap"><bdi>${name}</bdi> ${!isDistinct(name) && html`<span class="id small quiet">${id}</span>`}</span></label>`)}</fieldset>`}
+    ${
+      tenants.length > 0 &&
+      html`<fieldset><legend>This password opens several organisations. Choose one.</legend>${tenants.map(
+        (/** @type {Row} */ { id, name }, /** @type {number} */ i) =>
+          html`<label class="row"><input type="radio" name="tenant" value=${id} defaultChecked=${i === 0} /><span class="wrap"><bdi>${name}</bdi> ${!isDistinct(name) && html`<span class="id small quiet">${id}</span>`}</span></label>`,
+      )}</fieldset>`
+    }
     ${asksTenant && html`<${Tenant} />`}
     ${asksCode && html`<${Code} id="code" label="Code of your app, or a recovery code" />`}
     ${offers.mail && html`<button type="button" class="link" onClick=${to('reset')}>Forgot your password?</button>`}
@@ -132,8 +152,15 @@ function Start({ offers, note, email, tenant, go }) {
 /** @param {View} props */
 function Reset({ email, back }) {
   const done = async (/** @type {Row} */ form) => {
-    await call('resetPassword', { key: null, once: true, body: { email: form.get('email'), tenant: form.get('named').trim() || undefined } });
-    back('If this address has an account, a mail with a link is on its way. The link works for an hour.', form.get('email'));
+    await call('resetPassword', {
+      key: null,
+      once: true,
+      body: { email: form.get('email'), tenant: form.get('named').trim() || undefined },
+    });
+    back(
+      'If this address has an account, a mail with a link is on its way. The link works for an hour.',
+      form.get('email'),
+    );
   };
   return html`<${Form} title="Reset your password" act="Send a link" done=${done} back=${back}><${Mail} defaultValue=${email} /><${Tenant} /><//>`;
 }
@@ -142,7 +169,9 @@ function Reset({ email, back }) {
 function Password({ query, back }) {
   const done = async (/** @type {Row} */ form) => {
     const body = { token: query?.get('token') ?? '', password: form.get('password') };
-    const user = await call('confirmPassword', { key: null, once: true, body }).catch(meaning(401, 'This link was used already or has expired. Ask for a new one.'));
+    const user = await call('confirmPassword', { key: null, once: true, body }).catch(
+      meaning(401, 'This link was used already or has expired. Ask for a new one.'),
+    );
     back('The password is set. Sign in with it.', user.email, user.tenant);
   };
   return html`<${Form} title="Choose a password" act="Set the password" done=${done} back=${back}><${NewPassword} /><//>`;
@@ -152,7 +181,9 @@ function Password({ query, back }) {
 function Email({ query, back }) {
   const done = async () => {
     const body = { token: query?.get('token') ?? '' };
-    const user = await call('verifyEmail', { key: null, once: true, body }).catch(meaning(401, 'This link was used already or has expired. Ask for a new one.'));
+    const user = await call('verifyEmail', { key: null, once: true, body }).catch(
+      meaning(401, 'This link was used already or has expired. Ask for a new one.'),
+    );
     const own = session.value?.user;
     if (own?.name === user.name && own.email !== user.email) signOut();
     if (session.value) tell('The address is confirmed');
@@ -167,7 +198,9 @@ function SignUp({ email, back }) {
     const user = { email: form.get('email'), password: form.get('password') };
     const made = await call('signUp', { key: null, once: true, body: { name: form.get('name').trim(), ...user } });
     secret(`${made.name} is ready`, 'This is its first API key. Store it now. It is shown only once.', made.api_key);
-    await signInAs({ ...user, tenant: made.id }, false).catch(() => back('The tenant is created. Sign in to it.', user.email));
+    await signInAs({ ...user, tenant: made.id }, false).catch(() =>
+      back('The tenant is created. Sign in to it.', user.email),
+    );
   };
   return html`<${Form} title="Sign up" act="Create the tenant" done=${done} back=${back} note="You get a trial tenant, and are its first admin.">
     <${Field} label="Name of your organisation" name="name" required maxlength="200" autocomplete="organization" />
@@ -188,11 +221,15 @@ function Sso({ query, email, back }) {
   const arrive = async (/** @type {string} */ refreshToken) => {
     const found = await redeem(refreshToken);
     // A link of somebody else must not lead a user into another account unnoticed.
-    if (query?.has('confirm') || session.value) setResult({ tokens: found, me: await call('whoami', { key: null, tokens: found }) });
+    if (query?.has('confirm') || session.value)
+      setResult({ tokens: found, me: await call('whoami', { key: null, tokens: found }) });
     else await enter(found);
   };
   useEffect(() => {
-    if (token) arrive(token).catch((problem) => setResult({ error: problem.status === 401 ? 'This link is no longer valid.' : inWords(problem) }));
+    if (token)
+      arrive(token).catch((problem) =>
+        setResult({ error: problem.status === 401 ? 'This link is no longer valid.' : inWords(problem) }),
+      );
   }, []);
   if (me)
     return html`<${Form} key="confirm" title="Continue as this user?" act="Continue" done=${() => enter(tokens)} back=${() => tokens.end().then(() => back())}

@@ -6,10 +6,14 @@ import { Field, html, n, when } from '../parts.js';
 const percent = (share) => `${Number((share * 100).toPrecision(2))} %`;
 
 /** A unified diff without its headers. @param {import('../lists.js').Row} event */
-const changes = ({ diff, truncated }) => html`<div class="prose lines">${diff.replace(/^--- .*\n\+\+\+ .*\n/u, '').split('\n').map((/** @type {string} */ line) => {
-  const tag = { '-': 'del', '+': 'ins', ' ': 'span' }[line[0]];
-  return tag && html`<p><${tag}>${line.slice(1)}<//></p>`;
-})}${truncated && quiet('More changes follow, which are not kept.')}</div>`;
+const changes = ({ diff, truncated }) =>
+  html`<div class="prose lines">${diff
+    .replace(/^--- .*\n\+\+\+ .*\n/u, '')
+    .split('\n')
+    .map((/** @type {string} */ line) => {
+      const tag = { '-': 'del', '+': 'ins', ' ': 'span' }[line[0]];
+      return tag && html`<p><${tag}>${line.slice(1)}<//></p>`;
+    })}${truncated && quiet('More changes follow, which are not kept.')}</div>`;
 
 export default pageOf({
   noun: 'watch',
@@ -18,7 +22,10 @@ export default pageOf({
   name: (one) => one.url,
   columns: [
     ['When', (one) => every(one.every_s)],
-    ['Last check', (one) => (one.checked_at ? html`${when(one.checked_at)} ${bad(one.error && 'failed')}` : quiet('not yet'))],
+    [
+      'Last check',
+      (one) => (one.checked_at ? html`${when(one.checked_at)} ${bad(one.error && 'failed')}` : quiet('not yet')),
+    ],
     ['Checks', (one) => n(one.checks), 'num'],
   ],
   facts: (one) => [
@@ -33,7 +40,12 @@ export default pageOf({
       <div class="fields"><${Field} label="Minutes between two checks" name="minutes" type="number" min="1" defaultValue="60" required />
         <${Field} label="Least change, in % of the words" name="least" type="number" min="0" max="100" step="any" defaultValue="0" /></div>
       <${Field} label="Callback URL (may be empty)" name="callback" type="url" />`,
-    body: (form) => ({ url: form.get('url'), every_s: form.get('minutes') * 60, threshold: form.get('least') / 100, callback_url: form.get('callback') || undefined }),
+    body: (form) => ({
+      url: form.get('url'),
+      every_s: form.get('minutes') * 60,
+      threshold: form.get('least') / 100,
+      callback_url: form.get('callback') || undefined,
+    }),
   },
   history: () => ({
     title: 'Changes',

@@ -16,7 +16,8 @@ export function mayOn(stored, role) {
 }
 
 /** An editor by a grant may not delete, and one by the role in the tenant may. @param {Row} stored */
-export const mayDelete = (stored) => mayOn(stored, 'owner') || (mayOn(stored, 'editor') && !stored.restricted && may('documents:write'));
+export const mayDelete = (stored) =>
+  mayOn(stored, 'owner') || (mayOn(stored, 'editor') && !stored.restricted && may('documents:write'));
 
 /** @param {Row} stored @param {() => unknown} reload */
 export async function share(stored, reload) {
@@ -26,22 +27,48 @@ export async function share(stored, reload) {
   const save = async (/** @type {object} */ change) => {
     const saved = await call('putAccess', { path, ...change });
     // Only the node knows whether a group or the collection still opens the document to the caller.
-    const isHidden = await call('storedDocument', { path }).then(() => false, ({ status }) => [403, 404].includes(status));
+    const isHidden = await call('storedDocument', { path }).then(
+      () => false,
+      ({ status }) => [403, 404].includes(status),
+    );
     if (isHidden) location.hash = '#/documents';
     else reload();
     return saved;
   };
   const link = new URL(`#/documents/${stored.id}`, location.href).href;
-  askAccess({ title: titleOf(stored), noun: 'document', collection: stored.collection, access, hasMail, link, find, save });
+  askAccess({
+    title: titleOf(stored),
+    noun: 'document',
+    collection: stored.collection,
+    access,
+    hasMail,
+    link,
+    find,
+    save,
+  });
 }
 
 /** @param {string} name */
 export async function shareCollection(name) {
   const path = { name };
-  const [access, hasMail, users, groups] = await Promise.all([call('collectionAccess', { path }), sendsMail(), listed('user'), listed('group')]);
+  const [access, hasMail, users, groups] = await Promise.all([
+    call('collectionAccess', { path }),
+    sendsMail(),
+    listed('user'),
+    listed('group'),
+  ]);
   const find = async (/** @type {string} */ words) =>
-    [...groups, ...users].filter((one) => [one.email ?? one.name, one.display_name].some((text) => text?.toLowerCase().includes(words.toLowerCase())));
-  askAccess({ title: name, noun: 'collection', access, hasMail, find, save: (change) => call('putCollectionAccess', { path, ...change }) });
+    [...groups, ...users].filter((one) =>
+      [one.email ?? one.name, one.display_name].some((text) => text?.toLowerCase().includes(words.toLowerCase())),
+    );
+  askAccess({
+    title: name,
+    noun: 'collection',
+    access,
+    hasMail,
+    find,
+    save: (change) => call('putCollectionAccess', { path, ...change }),
+  });
 }
 
 const sendsMail = async () => Boolean((await call('signInOptions', { key: null })).mail);

@@ -6,7 +6,8 @@ import { Field, attempt, html } from '../parts.js';
 
 /** A button for callers that may manage users. `name` is for a button whose row says what it acts on. @type {(text: string, work: () => unknown, kind?: string, name?: string) => unknown} */
 export const manage = (text, work, kind = 'button', name = undefined) =>
-  may('keys:write') && html`<button type="button" class=${kind} aria-label=${name} onClick=${() => attempt(work)}>${text}</button>`;
+  may('keys:write') &&
+  html`<button type="button" class=${kind} aria-label=${name} onClick=${() => attempt(work)}>${text}</button>`;
 
 /** The names of the roles that the caller may give: those within its own scopes, the smallest first. @returns {Promise<string[]>} */
 export async function givableRoles() {
@@ -17,7 +18,8 @@ export async function givableRoles() {
 }
 
 /** A text as one word of a shell. @param {unknown} text */
-export const word = (text) => (/^\w[\w@.:,-]*$/u.test(String(text)) ? text : `'${String(text).replaceAll("'", `'\\''`)}'`);
+export const word = (text) =>
+  /^\w[\w@.:,-]*$/u.test(String(text)) ? text : `'${String(text).replaceAll("'", `'\\''`)}'`;
 
 /** A trimmed field; undefined if it is empty or absent. @param {FormData} form @param {string} name */
 export const textOf = (form, name) => String(form.get(name) ?? '').trim() || undefined;
@@ -27,4 +29,5 @@ export const Address = (/** @type {object} */ props) =>
   html`<${Field} label="Mail address" name="email" inputmode="email" autocapitalize="none" spellcheck=${false} autocomplete="off" required ...${props} />`;
 
 /** @param {{ label: string, name: string, isOn?: boolean }} props */
-export const Tick = ({ label, name, isOn }) => html`<label class="row tick"><input type="checkbox" name=${name} defaultChecked=${isOn} />${label}</label>`;
+export const Tick = ({ label, name, isOn }) =>
+  html`<label class="row tick"><input type="checkbox" name=${name} defaultChecked=${isOn} />${label}</label>`;

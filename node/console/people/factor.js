@@ -10,17 +10,31 @@ export const Code = (/** @type {object} */ props) =>
 export async function setUpFactor(credentials, keep, reason = '') {
   const { secret, url } = await call('beginFactor', { key: null, once: true, body: credentials });
   const done = async (/** @type {FormData} */ form) => {
-    const made = await call('confirmFactor', { key: null, once: true, body: { ...credentials, code: form.get('code') } });
+    const made = await call('confirmFactor', {
+      key: null,
+      once: true,
+      body: { ...credentials, code: form.get('code') },
+    });
     signOut();
     // The codes must be shown also if the new session cannot be entered.
     setTimeout(() => showRecoveryCodes(made.recovery_codes));
     attempt(() => begin(Tokens.of(made.session), keep));
   };
-  setTimeout(() => ask('Set up an authenticator app', html`<p>${reason} Enter this secret in your app, or <a href=${url}>open it in an app on this device</a>.</p>
+  setTimeout(() =>
+    ask(
+      'Set up an authenticator app',
+      html`<p>${reason} Enter this secret in your app, or <a href=${url}>open it in an app on this device</a>.</p>
     <${Command} text=${secret} what="Secret" /><${Code} label="Code of the app" inputmode="numeric" required autofocus />
-    <p class="quiet">Your other sessions end.</p>`, { act: 'Confirm', done }));
+    <p class="quiet">Your other sessions end.</p>`,
+      { act: 'Confirm', done },
+    ),
+  );
 }
 
 /** @param {string[]} codes */
-const showRecoveryCodes = (codes) => ask('Recovery codes', html`<p>Each stands in for a code of the app, once. Store them now. They are not shown again.</p>
-  <ul class="fields id">${codes.map((code) => html`<li>${code}</li>`)}</ul><p><${Copy} text=${codes.join('\n')} what="Recovery codes" /></p>`);
+const showRecoveryCodes = (codes) =>
+  ask(
+    'Recovery codes',
+    html`<p>Each stands in for a code of the app, once. Store them now. They are not shown again.</p>
+  <ul class="fields id">${codes.map((code) => html`<li>${code}</li>`)}</ul><p><${Copy} text=${codes.join('\n')} what="Recovery codes" /></p>`,
+  );

@@ -22,19 +22,25 @@ export function Pairs({ label, noun, pairs, roles, add }) {
     setRows(rows.filter((row) => row.key !== key));
     adder.current.focus();
   };
-  return html`<fieldset class="pairs"><legend>${label}</legend>${rows.map(({ key, name, role }, i) => html`<div key=${key}>
+  return html`<fieldset class="pairs"><legend>${label}</legend>${rows.map(
+    ({ key, name, role }, i) => html`<div key=${key}>
       <input class="field" name="pair-name" aria-label=${`${noun} ${i + 1}`} placeholder=${noun} autocomplete="off" defaultValue=${name}
         ref=${(/** @type {HTMLInputElement | null} */ field) => focusNew(key, field)} />
       <select class="field" name="pair-role" aria-label=${`Role ${i + 1}`}>${[...new Set([...roles, role])].map(
-        (one) => html`<option value=${one} defaultSelected=${one === role}>${one}</option>`)}</select>
-      <button type="button" class="link" aria-label=${`Remove row ${i + 1}`} onClick=${() => remove(key)}>Remove</button></div>`)}
+        (one) => html`<option value=${one} defaultSelected=${one === role}>${one}</option>`,
+      )}</select>
+      <button type="button" class="link" aria-label=${`Remove row ${i + 1}`} onClick=${() => remove(key)}>Remove</button></div>`,
+  )}
     <button type="button" class="link" ref=${adder} onClick=${() => setRows([...rows, { key: next.current++, name: '', role: roles[0] }])}>${add}</button></fieldset>`;
 }
 
 /** Reads the rows of `Pairs` that have a name. @param {FormData} form @returns {Pair[]} */
 export function pairsOf(form) {
   const roles = form.getAll('pair-role');
-  const pairs = form.getAll('pair-name').map((name, i) => ({ name: String(name).trim(), role: String(roles[i]) })).filter(({ name }) => name);
+  const pairs = form
+    .getAll('pair-name')
+    .map((name, i) => ({ name: String(name).trim(), role: String(roles[i]) }))
+    .filter(({ name }) => name);
   const seen = new Set();
   for (const { name } of pairs) {
     if (seen.has(name)) throw new Error(`${name} is named twice.`);

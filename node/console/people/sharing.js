@@ -32,15 +32,22 @@ export function askAccess(shared) {
     ...(access.groups ?? []).map(({ group, role }) => ({ kind: 'group', name: group, role })),
   ];
   const draft = { grantees: signal(grantees), typed: signal(''), unknown: signal('') };
-  ask(`Share ${title}`, html`<${Picker} shared=${shared} draft=${draft} /><${Grantees} draft=${draft} /><${Audience} ...${shared} />
-    ${link && (hasMail
-      ? html`<${Tick} label="Mail a link to each person whom I add" name="notify" isOn />`
-      : html`<p class="quiet">No mail is sent from here, so pass the link on yourself.</p>`)}
+  ask(
+    `Share ${title}`,
+    html`<${Picker} shared=${shared} draft=${draft} /><${Grantees} draft=${draft} /><${Audience} ...${shared} />
+    ${
+      link &&
+      (hasMail
+        ? html`<${Tick} label="Mail a link to each person whom I add" name="notify" isOn />`
+        : html`<p class="quiet">No mail is sent from here, so pass the link on yourself.</p>`)
+    }
     ${link && html`<p><${Copy} text=${link} what="Link" label="Copy the link" /> <span class="small quiet">It opens only for people with access.</span></p>`}
-    <${Invitation} draft=${draft} hasMail=${hasMail} />`, {
-    act: 'Save',
-    done: (/** @type {FormData} */ form) => submit(shared, draft, form),
-  });
+    <${Invitation} draft=${draft} hasMail=${hasMail} />`,
+    {
+      act: 'Save',
+      done: (/** @type {FormData} */ form) => submit(shared, draft, form),
+    },
+  );
 }
 
 /** @param {Shared} shared @param {Draft} draft @param {FormData} form */
@@ -54,7 +61,8 @@ async function submit(shared, draft, form) {
     restricted: form.has('restricted'),
     grants: users.map(({ name, role }) => ({ user: name, role })),
     // During an upgrade, a cluster refuses even an empty list.
-    groups: groups.length > 0 || access.groups?.length ? groups.map(({ name, role }) => ({ group: name, role })) : undefined,
+    groups:
+      groups.length > 0 || access.groups?.length ? groups.map(({ name, role }) => ({ group: name, role })) : undefined,
     notify: (hasNewUser && form.has('notify')) || undefined,
   };
   const { notified } = await save({ body, headers: { 'If-Match': `"${access.version}"` } }).catch((problem) => {
@@ -62,13 +70,16 @@ async function submit(shared, draft, form) {
     const user = users[Number(/^\/grants\/(\d+)\/user$/u.exec(pointer)?.[1])];
     throw user ? new Error(explain(nameOf(user), detail, draft)) : problem;
   });
-  const mails = notified ? `, with ${some(notified, 'mail')} on the way` : ', but no mail was sent. Pass the link on yourself';
+  const mails = notified
+    ? `, with ${some(notified, 'mail')} on the way`
+    : ', but no mail was sent. Pass the link on yourself';
   tell(`The access is saved${body.notify ? mails : ''}`);
 }
 
 /** Says why a user was refused, and offers the invitation of an unknown address. @param {string} name @param {string} detail @param {Draft} draft */
 function explain(name, detail, draft) {
-  if (detail.includes('restricted collection')) return `${name} may not open the collection of this document. An admin has to share the collection first.`;
+  if (detail.includes('restricted collection'))
+    return `${name} may not open the collection of this document. An admin has to share the collection first.`;
   if (detail.includes('another grant')) return `${name} is in the list twice.`;
   if (!detail.startsWith('is no user')) return `${name} ${detail}.`;
   if (!name.includes('@')) return `Nobody here is called ${name}. Remove the name, and choose one of the suggestions.`;
@@ -89,7 +100,9 @@ async function addTyped({ find }, draft) {
   const name = draft.typed.value.trim();
   if (!name) return;
   const found = await find(name).catch(() => []);
-  const exact = found.filter((one) => [one.name, one.display_name, one.email].some((text) => text?.toLowerCase() === name.toLowerCase()));
+  const exact = found.filter((one) =>
+    [one.name, one.display_name, one.email].some((text) => text?.toLowerCase() === name.toLowerCase()),
+  );
   add(draft, exact.length === 1 ? exact[0] : { kind: 'user', name });
   if (draft.typed.value.trim() === name) draft.typed.value = '';
 }
@@ -131,11 +144,13 @@ function Grantees({ draft: { grantees } }) {
     event.target.form.elements[0].focus();
     grantees.value = grantees.value.filter((one) => one !== removed);
   };
-  return html`<ul class="grantees" aria-label="People and groups">${grantees.value.map((one) => html`<li class="row" key=${`${one.kind}:${one.name}`}>
+  return html`<ul class="grantees" aria-label="People and groups">${grantees.value.map(
+    (one) => html`<li class="row" key=${`${one.kind}:${one.name}`}>
     <span>${labelOf(one)}</span>
     <select class="field" aria-label=${`Role of ${nameOf(one)}`} value=${one.role} onChange=${(/** @type {Row} */ event) => setRole(one, event.target.value)}>
       ${Object.entries(ROLES).map(([role, text]) => html`<option value=${role}>${text}</option>`)}</select>
-    <button type="button" class="link" aria-label=${`Remove ${nameOf(one)}`} onClick=${(/** @type {Row} */ event) => remove(one, event)}>Remove</button></li>`)}</ul>`;
+    <button type="button" class="link" aria-label=${`Remove ${nameOf(one)}`} onClick=${(/** @type {Row} */ event) => remove(one, event)}>Remove</button></li>`,
+  )}</ul>`;
 }
 
 /** @param {Shared} props */
@@ -156,12 +171,18 @@ function Invitation({ draft, hasMail }) {
   /** @type {Row} */
   const { value: roles } = useData(() => isOffered && givableRoles().catch(() => ['viewer']), [isOffered]);
   const invite = async (/** @type {Row} */ form) => {
-    const user = await call('createUser', { body: { email, role: form.elements.invited.value, send_invitation: hasMail } });
+    const user = await call('createUser', {
+      body: { email, role: form.elements.invited.value, send_invitation: hasMail },
+    });
     draft.unknown.value = '';
     form.requestSubmit();
     if (!hasMail) await (await import('./user.js')).showInvitation(user);
   };
-  return isOffered && roles && html`<${Select} label=${`Role of ${email} in your organisation`} name="invited" options=${roles} />
+  return (
+    isOffered &&
+    roles &&
+    html`<${Select} label=${`Role of ${email} in your organisation`} name="invited" options=${roles} />
     <p class="quiet">A role that reads documents, such as viewer, also opens all others that are not restricted.</p>
-    <p><button type="button" class="button" onClick=${(/** @type {Row} */ event) => attempt(() => invite(event.target.form))}>Invite and share</button></p>`;
+    <p><button type="button" class="button" onClick=${(/** @type {Row} */ event) => attempt(() => invite(event.target.form))}>Invite and share</button></p>`
+  );
 }

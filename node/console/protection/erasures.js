@@ -9,12 +9,23 @@ import { manage, word } from '../people/common.js';
 /** @type {Column[]} */
 const COLUMNS = [
   ['Erasure', (one) => html`<span class="id">${one.id}</span>`, 'wrap'],
-  ['Status', (one) => html`${state(one.status)}${one.waiting_for.length > 0 && html`<br />${quiet(`waits for ${one.waiting_for.join(', ').replace('legal_hold', 'a legal hold')}`)}`}`, 'words'],
+  [
+    'Status',
+    (one) =>
+      html`${state(one.status)}${one.waiting_for.length > 0 && html`<br />${quiet(`waits for ${one.waiting_for.join(', ').replace('legal_hold', 'a legal hold')}`)}`}`,
+    'words',
+  ],
   ['User', (one) => one.user, 'wrap'],
   ['Documents', (one) => one.documents.length, 'num'],
   ['Began', (one) => when(one.created_at), 'words'],
-  ['', (one) => one.status === 'completed' && html`<button type="button" class="link" aria-label=${`Certificate of ${one.id}`}
-    onClick=${() => attempt(() => saveCertificate(one.id))}>Certificate</button>`, 'num'],
+  [
+    '',
+    (one) =>
+      one.status === 'completed' &&
+      html`<button type="button" class="link" aria-label=${`Certificate of ${one.id}`}
+    onClick=${() => attempt(() => saveCertificate(one.id))}>Certificate</button>`,
+    'num',
+  ],
 ];
 
 export const Erasures = () => html`<section class="part"><div class="row between"><h2>Erasures</h2>
@@ -27,28 +38,46 @@ async function saveCertificate(id) {
   download(`${id}.json`, `${JSON.stringify(certificate, null, 2)}\n`, 'application/json');
 }
 
-const askDocuments = () => ask('Erase documents', html`<label><span>Ids of documents, also of deleted ones</span>
+const askDocuments = () =>
+  ask(
+    'Erase documents',
+    html`<label><span>Ids of documents, also of deleted ones</span>
   <textarea class="field id wrap" name="ids" rows="4" spellcheck=${false} required autofocus></textarea></label>
-  <p class="quiet">Separate up to 500 ids with spaces, commas or lines. The id of a document is in the address of its page.</p>`, {
-  act: 'Continue',
-  done: (/** @type {FormData} */ form) => {
-    const documents = [...new Set(String(form.get('ids')).match(/[^\s,]+/gu))];
-    if (documents.length === 0) throw new Error('Enter the id of a document.');
-    confirmErasure(some(documents.length, 'document'), html`<p>All versions and files are erased, with the turns of conversations that quote them.</p>`, { documents });
-  },
-});
+  <p class="quiet">Separate up to 500 ids with spaces, commas or lines. The id of a document is in the address of its page.</p>`,
+    {
+      act: 'Continue',
+      done: (/** @type {FormData} */ form) => {
+        const documents = [...new Set(String(form.get('ids')).match(/[^\s,]+/gu))];
+        if (documents.length === 0) throw new Error('Enter the id of a document.');
+        confirmErasure(
+          some(documents.length, 'document'),
+          html`<p>All versions and files are erased, with the turns of conversations that quote them.</p>`,
+          { documents },
+        );
+      },
+    },
+  );
 
-const askUser = () => ask('Erase a user', html`<${Field} label="Mail address or name of the user" name="user" maxlength="254" autocapitalize="none"
-  spellcheck=${false} autocomplete="off" required autofocus /><p class="quiet">A user who was deleted before is found too.</p>`, {
-  act: 'Continue',
-  done: async (/** @type {FormData} */ form) => {
-    const typed = String(form.get('user')).trim();
-    const user = may('keys:read') ? await findUser(typed) : { name: typed };
-    confirmErasure(user?.email ?? typed, html`<p>The user is erased with the sessions, conversations and uploads, and with every document that the user owns, also if others own it too.</p>
+const askUser = () =>
+  ask(
+    'Erase a user',
+    html`<${Field} label="Mail address or name of the user" name="user" maxlength="254" autocapitalize="none"
+  spellcheck=${false} autocomplete="off" required autofocus /><p class="quiet">A user who was deleted before is found too.</p>`,
+    {
+      act: 'Continue',
+      done: async (/** @type {FormData} */ form) => {
+        const typed = String(form.get('user')).trim();
+        const user = may('keys:read') ? await findUser(typed) : { name: typed };
+        confirmErasure(
+          user?.email ?? typed,
+          html`<p>The user is erased with the sessions, conversations and uploads, and with every document that the user owns, also if others own it too.</p>
       ${!user && html`<p class="warm">No user has this address or name. Only the remains of a deleted user who had it are erased.</p>`}
-      ${isMe(user?.name) && html`<p class="warm">This is your own user.</p>`}`, { user: user?.name ?? typed });
-  },
-});
+      ${isMe(user?.name) && html`<p class="warm">This is your own user.</p>`}`,
+          { user: user?.name ?? typed },
+        );
+      },
+    },
+  );
 
 const isMe = (/** @type {string | undefined} */ name) => name !== undefined && name === session.value?.user?.name;
 
@@ -69,13 +98,19 @@ async function findUser(typed) {
 
 /** Asks after the first dialog has closed. @type {(subject: string, effect: unknown, body: { documents?: string[], user?: string }) => void} */
 function confirmErasure(subject, effect, body) {
-  setTimeout(() => ask(`Erase ${subject}?`, html`${effect}<p>Jobs keep the texts that were sent to them, and backups keep the data until they are pruned. <b>This cannot be undone.</b></p>`, {
-    act: 'Erase',
-    grave: true,
-    command: `skep erasure create ${body.documents?.map(word).join(' ') ?? `--user ${word(body.user)}`}`,
-    done: async () => {
-      await write('createErasure', { body }, 'The erasure is running');
-      if (isMe(body.user)) signOut('You erased your own user.');
-    },
-  }));
+  setTimeout(() =>
+    ask(
+      `Erase ${subject}?`,
+      html`${effect}<p>Jobs keep the texts that were sent to them, and backups keep the data until they are pruned. <b>This cannot be undone.</b></p>`,
+      {
+        act: 'Erase',
+        grave: true,
+        command: `skep erasure create ${body.documents?.map(word).join(' ') ?? `--user ${word(body.user)}`}`,
+        done: async () => {
+          await write('createErasure', { body }, 'The erasure is running');
+          if (isMe(body.user)) signOut('You erased your own user.');
+        },
+      },
+    ),
+  );
 }

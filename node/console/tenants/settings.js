@@ -10,7 +10,8 @@ const VERSIONS_SHOWN = 10;
 
 /** A button for operators with the right `tenants`. @type {(text: string, work: () => unknown, kind: string, name?: string) => unknown} */
 export const button = (text, work, kind, name) =>
-  can('tenants') && html`<button type="button" class=${kind} aria-label=${name} onClick=${() => attempt(work)}>${text}</button>`;
+  can('tenants') &&
+  html`<button type="button" class=${kind} aria-label=${name} onClick=${() => attempt(work)}>${text}</button>`;
 
 /** @param {{ id: string }} props */
 export function Flags({ id }) {
@@ -18,31 +19,55 @@ export function Flags({ id }) {
   /** @type {Column[]} */
   const columns = [
     ['Flag', (flag) => html`<b>${flag.name}</b>`, 'wrap'],
-    ['State', ({ enabled, per_mille: share }) => html`<${State} is=${enabled ? 'on' : 'wait'}>${enabled ? 'on' : 'off'}${enabled && typeof share === 'number' && ` for ${share / 10} %`}<//>`],
-    ['', (flag) => [
-      button('Change', () => editFlag(id, flag), 'link', `Change ${flag.name}`),
-      button('Delete', () => write('deleteFlag', { path: { id, flag: flag.name } }, `The flag ${flag.name} is deleted`), 'link bad', `Delete ${flag.name}`),
-    ], 'num'],
+    [
+      'State',
+      ({ enabled, per_mille: share }) =>
+        html`<${State} is=${enabled ? 'on' : 'wait'}>${enabled ? 'on' : 'off'}${enabled && typeof share === 'number' && ` for ${share / 10} %`}<//>`,
+    ],
+    [
+      '',
+      (flag) => [
+        button('Change', () => editFlag(id, flag), 'link', `Change ${flag.name}`),
+        button(
+          'Delete',
+          () => write('deleteFlag', { path: { id, flag: flag.name } }, `The flag ${flag.name} is deleted`),
+          'link bad',
+          `Delete ${flag.name}`,
+        ),
+      ],
+      'num',
+    ],
   ];
   return html`<section><div class="row filters"><h2>Flags</h2>${button('New flag', () => editFlag(id), 'button push')}</div>
     <${Loaded} data=${flags}>${(/** @type {Row} */ { data }) => (data.length > 0 ? html`<${Table} columns=${columns} rows=${data} />` : quiet('There is no flag.'))}<//></section>`;
 }
 
 /** @param {string} id @param {Row} [flag] */
-const editFlag = (id, flag) => ask(flag ? `Change ${flag.name}` : 'New flag', html`
-  ${!flag && html`<${Field} label="Name" name="name" required autofocus autocomplete="off" list="features" />
+const editFlag = (id, flag) =>
+  ask(
+    flag ? `Change ${flag.name}` : 'New flag',
+    html`
+  ${
+    !flag &&
+    html`<${Field} label="Name" name="name" required autofocus autocomplete="off" list="features" />
     <datalist id="features">${FEATURES.map((name) => html`<option value=${name} />`)}</datalist>
-    <p class="quiet">A flag that is named like a feature opens or closes it, whatever the plan says: ${FEATURES.join(', ')}.</p>`}
+    <p class="quiet">A flag that is named like a feature opens or closes it, whatever the plan says: ${FEATURES.join(', ')}.</p>`
+  }
   <label class="row"><input type="checkbox" name="enabled" defaultChecked=${flag?.enabled ?? true} />On</label>
   <${Field} label="Share of subjects, in % (all, if empty)" name="share" type="number" min="0" max="100" step="0.1"
-    defaultValue=${typeof flag?.per_mille === 'number' ? String(flag.per_mille / 10) : ''} />`, {
-  act: 'Save',
-  done: (/** @type {FormData} */ form) => {
-    const name = flag?.name ?? String(form.get('name')).trim();
-    const body = { enabled: form.has('enabled'), per_mille: form.get('share') ? Math.round(Number(form.get('share')) * 10) : undefined };
-    return write('putFlag', { path: { id, flag: name }, body }, `The flag ${name} is saved`);
-  },
-});
+    defaultValue=${typeof flag?.per_mille === 'number' ? String(flag.per_mille / 10) : ''} />`,
+    {
+      act: 'Save',
+      done: (/** @type {FormData} */ form) => {
+        const name = flag?.name ?? String(form.get('name')).trim();
+        const body = {
+          enabled: form.has('enabled'),
+          per_mille: form.get('share') ? Math.round(Number(form.get('share')) * 10) : undefined,
+        };
+        return write('putFlag', { path: { id, flag: name }, body }, `The flag ${name} is saved`);
+      },
+    },
+  );
 
 /** @param {{ id: string }} props */
 export function Config({ id }) {
@@ -54,7 +79,14 @@ export function Config({ id }) {
   const columns = [
     ['Version', (one) => `Version ${one.version}`],
     ['Stored', (one) => when(one.created_at)],
-    ['', (one) => (one.version === newest ? quiet('in force') : button('Restore', () => restore(id, one), 'link', `Restore version ${one.version}`)), 'num'],
+    [
+      '',
+      (one) =>
+        one.version === newest
+          ? quiet('in force')
+          : button('Restore', () => restore(id, one), 'link', `Restore version ${one.version}`),
+      'num',
+    ],
   ];
   return html`<section><div class="row filters"><h2>Configuration</h2>${button('Change the values', () => editConfig(id), 'button push')}</div>
     <${Loaded} data=${config}>${(/** @type {Row} */ { text }) => (text === '{}' ? quiet('There is no value.') : html`<${Values} text=${text} />`)}<//>
@@ -67,7 +99,9 @@ const Values = ({ text }) => html`<pre class="values" tabindex="0">${text}</pre>
 /** Reads JSON so that its numbers are written again digit by digit; a double would round a long id. @param {string} text */
 function exact(text) {
   const { rawJSON } = /** @type {Row} */ (JSON);
-  return JSON.parse(text, (_, value, /** @type {Row} */ context = {}) => (typeof value === 'number' && rawJSON ? rawJSON(context.source) : value));
+  return JSON.parse(text, (_, value, /** @type {Row} */ context = {}) =>
+    typeof value === 'number' && rawJSON ? rawJSON(context.source) : value,
+  );
 }
 
 /** @param {string} id @param {number} [version] @returns {Promise<{ text: string, etag: string }>} */
@@ -79,12 +113,20 @@ async function read(id, version) {
 /** @param {string} id */
 async function editConfig(id) {
   const { text, etag } = await read(id);
-  ask('Configuration', html`<label><span>Values, as a JSON object</span>
-    <textarea class="field id" name="values" rows="12" spellcheck=${false} required defaultValue=${text} /></label>`, {
-    act: 'Save',
-    done: (/** @type {FormData} */ form) =>
-      write('putConfig', { path: { id }, headers: { 'If-Match': etag }, body: { values: exact(String(form.get('values'))) } }, 'The configuration is saved'),
-  });
+  ask(
+    'Configuration',
+    html`<label><span>Values, as a JSON object</span>
+    <textarea class="field id" name="values" rows="12" spellcheck=${false} required defaultValue=${text} /></label>`,
+    {
+      act: 'Save',
+      done: (/** @type {FormData} */ form) =>
+        write(
+          'putConfig',
+          { path: { id }, headers: { 'If-Match': etag }, body: { values: exact(String(form.get('values'))) } },
+          'The configuration is saved',
+        ),
+    },
+  );
 }
 
 /** @param {string} id @param {Row} old */

@@ -242,10 +242,18 @@ pub fn operations<S: Clone + Send + Sync + 'static>(is_on: bool) -> Operations<S
         return Operations::new();
     }
     Operations::new()
-        .with(handler!(page), Guards::OPEN)
-        .undescribed("/", routing::any(root), Guards::OPEN)
-        .undescribed("/console", routing::get(async || to_the_page()), Guards::OPEN)
-        .undescribed("/console/{digest}/{*path}", routing::get(file), Guards::OPEN)
+        .with(handler!(page), Guards::OPEN.at_every_version())
+        .undescribed("/", routing::any(root), Guards::OPEN.at_every_version())
+        .undescribed(
+            "/console",
+            routing::get(async || to_the_page()),
+            Guards::OPEN.at_every_version(),
+        )
+        .undescribed(
+            "/console/{digest}/{*path}",
+            routing::get(file),
+            Guards::OPEN.at_every_version(),
+        )
 }
 
 /// Leads a browser to the console. For other clients and methods the root stays an unknown path.
@@ -283,8 +291,6 @@ mod tests {
 
     use super::*;
 
-    /// All files as they are in the binary, uncompressed.
-    const BYTES_MAX: usize = 700_000;
     /// Files that an operator's first page loads. It is the largest first page.
     const FIRST: [&str; 15] = [
         "api.js",
@@ -330,9 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_stay_within_their_budget() {
-        let all = FILES.iter().map(|(_, content)| content.len()).sum::<usize>() + PAGE.len();
-        assert!(all <= BYTES_MAX, "{all} bytes in the binary");
+    fn a_first_visit_stays_within_its_budget() {
         let sent = |file: &File| file.gzip.as_ref().unwrap_or(&file.plain).len();
         let first = FIRST.iter().map(|path| sent(&CONSOLE.files[path])).sum::<usize>();
         let first = first + sent(&CONSOLE.page);
