@@ -20,7 +20,7 @@ use contestant::Contestant;
 use script::Script;
 
 /// The commit that `benches/keep` builds by default.
-const LAST_RELEASE: &str = "95f610c4";
+const LAST_RELEASE: &str = "f48c0cdb";
 
 /// Options of this benchmark.
 #[derive(Debug, Args)]

@@ -8,6 +8,9 @@ use anyhow::{Context, Result, ensure};
 use client::tenants::Tenant;
 use client::{Call, Client};
 use flate2::read::GzDecoder;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan as _};
 use launch::State;
 use protocol::Digest;
 use serde::de::DeserializeOwned;
@@ -18,15 +21,12 @@ use crate::backup::{WITHIN, is_as_backed_up, restored};
 use crate::stage::{eventually, same};
 
 mod accounts;
+mod enums;
 mod surface;
+mod teamwork;
 
-/// The API shows the usage of this month and the last one. From this day on, only the digests of the restored shards
-/// cover the usage in the fixture.
-const USAGE_SHOWN_UNTIL: &str = "2027-01-31T00:00:00Z";
 /// The word whose occurrences are the hits in the data since 1b3cb46.
 const SEARCHED: &str = "deposit";
-/// When the schedules in the data since 1b3cb46 first fire.
-const FIRST_TICK: &str = "2027-01-01T02:30:00Z";
 
 /// Computes the digest that a fixture has for the results of a job, from their NDJSON.
 type ResultsDigest = fn(&[u8]) -> Result<Digest>;
@@ -41,9 +41,14 @@ async fn the_data_and_the_backup_of_build_1b3cb46_open_whole() -> Result<()> {
     opens_whole("1b3cb46", of_lines).await
 }
 
-#[tier::faults(default)]
+#[tier::faults]
 async fn the_data_and_the_backup_of_build_95f610c4_open_whole() -> Result<()> {
     opens_whole("95f610c4", of_statuses).await
+}
+
+#[tier::faults(default)]
+async fn the_data_and_the_backup_of_build_f48c0cdb_open_whole() -> Result<()> {
+    opens_whole("f48c0cdb", of_statuses).await
 }
 
 /// The README beside the archives describes them.
@@ -92,11 +97,13 @@ async fn opens_whole(commit: &str, digest: ResultsDigest) -> Result<()> {
     let backups = cluster.admins()?.backups().await?.body.data;
     is_as_backed_up(&report, backups.first().context("no backup")?)?;
     accounts::are_whole(&cluster, &truth).await.context("the accounts in the data")?;
+    teamwork::is_whole(&cluster, &truth).await.context("the teamwork in the data")?;
     drop(cluster);
 
     let cluster = Cluster::revive(new_home, &admin, &tenant, Options::default()).await?;
     is_whole(&cluster, &truth, digest).await.context("the backup")?;
-    accounts::are_whole(&cluster, &truth).await.context("the accounts in the backup")
+    accounts::are_whole(&cluster, &truth).await.context("the accounts in the backup")?;
+    teamwork::is_whole(&cluster, &truth).await.context("the teamwork in the backup")
 }
 
 /// The start of the first id of a request. Its four bytes of prefix alone also occur by chance in encrypted files.
@@ -121,21 +128,25 @@ async fn is_whole(cluster: &Cluster, truth: &Value, digest: ResultsDigest) -> Re
     let plans: Vec<&str> = plans.iter().map(|plan| plan.name.as_str()).collect();
     same("plans", &json!(plans), &truth["truth"]["plans"])?;
 
+    let month = month_of(truth)?;
     let keys = truth["keys"].as_object().context("keys")?;
     same("tenants with a key", keys.len(), 12)?;
     for (number, (tenant, key)) in keys.iter().enumerate() {
         let node = number % cluster.len();
         let client = cluster.client_of(node, key.as_str().context("a key")?)?;
-        let found =
-            data_of(&client, digest).await.with_context(|| format!("{tenant} on node {node}"))?;
+        let mut found = data_of(&client, digest, month)
+            .await
+            .with_context(|| format!("{tenant} on node {node}"))?;
         let mut wanted = truth["truth"][tenant].clone();
+        let released = serde_json::from_value(wanted["audit"].clone())?;
+        found["audit"] = json!(audit_records(&client, released).await?);
         if found["usage"].is_null() {
             wanted["usage"] = Value::Null;
         }
         if let Some(workloads) = truth["truth"]["workloads"].get(tenant) {
-            // The fixture has a yearly schedule, which may have fired since.
+            // The fixture has a schedule for each 1 January, which may have fired since.
             let is_scheduled = workloads["schedules"] != json!([]);
-            if !is_scheduled || jiff::Timestamp::now() < FIRST_TICK.parse::<jiff::Timestamp>()? {
+            if !is_scheduled || today().year() == month.year() {
                 same(tenant, &found, &wanted)?;
             }
             let are_equal = async || same(tenant, &workloads_of(&client).await?, workloads);
@@ -145,6 +156,17 @@ async fn is_whole(cluster: &Cluster, truth: &Value, digest: ResultsDigest) -> Re
         }
     }
     replicas_are_equal(cluster).await
+}
+
+/// The first day of the month in which the fixture was made. Those of December 2026 do not state it.
+fn month_of(truth: &Value) -> Result<Date> {
+    let stated: Option<(i16, i8)> = serde_json::from_value(truth["month"].clone())?;
+    let (year, month) = stated.unwrap_or((2026, 12));
+    Ok(Date::new(year, month, 1)?)
+}
+
+fn today() -> Date {
+    Timestamp::now().to_zoned(TimeZone::UTC).date()
 }
 
 async fn replicas_are_equal(cluster: &Cluster) -> Result<()> {
@@ -162,7 +184,7 @@ async fn replicas_are_equal(cluster: &Cluster) -> Result<()> {
 }
 
 /// The data of a tenant, in the form of the fixture.
-async fn data_of(client: &Client, digest: ResultsDigest) -> Result<Value> {
+async fn data_of(client: &Client, digest: ResultsDigest, month: Date) -> Result<Value> {
     let keys = client.keys(None, None).await?.body.data;
     let keys: Vec<_> = keys.iter().map(|key| json!([key.key_id, key.name])).collect();
     let (mut jobs, mut results) = (Vec::new(), serde_json::Map::new());
@@ -176,11 +198,16 @@ async fn data_of(client: &Client, digest: ResultsDigest) -> Result<Value> {
         jobs.push(json!([job.id, job.status, job.counts.done]));
         results.insert(job.id, json!(digest(&lines)?.to_string()));
     }
-    // The last line of an export is its checkpoint. This test's reads of restricted documents add records.
+    let usage = usage(client, month).await?;
+    Ok(json!({"keys": keys, "jobs": jobs, "usage": usage, "results": results}))
+}
+
+/// The number of audit records, without this test's reads of restricted documents, which follow the `released` ones.
+async fn audit_records(client: &Client, released: usize) -> Result<usize> {
     let export = client.export_audit_with_details().await?;
-    let audit = export.lines().filter(|line| !line.contains(r#""action":"read""#)).count() - 1;
-    let usage = usage(client).await?;
-    Ok(json!({"keys": keys, "jobs": jobs, "usage": usage, "results": results, "audit": audit}))
+    let reads = export.lines().skip(released).filter(|line| line.contains(r#""action":"read""#));
+    // The last line of an export is its checkpoint.
+    Ok(export.lines().count() - reads.count() - 1)
 }
 
 fn of_lines(lines: &[u8]) -> Result<Digest> {
@@ -232,9 +259,10 @@ async fn workloads_of(client: &Client) -> Result<Value> {
     }))
 }
 
-/// Scanned documents of this month and the last one, as long as that includes the months of the fixture.
-async fn usage(client: &Client) -> Result<Option<u64>> {
-    if jiff::Timestamp::now() >= USAGE_SHOWN_UNTIL.parse::<jiff::Timestamp>()? {
+/// Scanned documents of this month and the last one, as long as that includes the month of the fixture. After that,
+/// only the digests of the restored shards cover its usage.
+async fn usage(client: &Client, month: Date) -> Result<Option<u64>> {
+    if today() >= month.checked_add(1.month())?.last_of_month() {
         return Ok(None);
     }
     let mut documents = 0;

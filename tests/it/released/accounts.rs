@@ -1,4 +1,4 @@
-//! The users, rights, bills and pipelines in the data of 95f610c4.
+//! The users, rights, bills and pipelines in the data since 95f610c4.
 
 use anyhow::{Context, Result};
 use client::Call;
@@ -77,19 +77,19 @@ async fn sign_in(cluster: &Cluster, tenant: &str, email: &str) -> Result<()> {
     same("the signed-in user", &me.ok(200)?["user"]["email"], &json!(email))
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn find(list: &Value, field: &str, value: &str) -> Result<Value> {
+pub(super) fn find(list: &Value, field: &str, value: &str) -> Result<Value> {
     let found = items(list).find(|item| item[field] == value);
     found.cloned().with_context(|| format!("no {value} in {list}"))
 }
 
-fn column(list: &Value, field: &str) -> Vec<Value> {
+pub(super) fn column(list: &Value, field: &str) -> Vec<Value> {
     items(list).map(|item| item[field].clone()).collect()
 }
 
-fn pairs(list: &Value, first: &str, second: &str) -> Vec<Value> {
+pub(super) fn pairs(list: &Value, first: &str, second: &str) -> Vec<Value> {
     items(list).map(|item| json!([item[first], item[second]])).collect()
 }

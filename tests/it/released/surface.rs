@@ -9,9 +9,10 @@ use tests::raw::Request;
 
 use crate::stage::shared_nodes;
 
-const SURFACES: [&str; 2] = [
+const SURFACES: [&str; 3] = [
     include_str!("../../fixtures/released/1b3cb46.surface.txt"),
     include_str!("../../fixtures/released/95f610c4.surface.txt"),
+    include_str!("../../fixtures/released/f48c0cdb.surface.txt"),
 ];
 
 /// The lines of all releases, each once.
