@@ -92,7 +92,7 @@ async fn an_answer_follows_the_title_of_its_document() {
 
 #[tier::faults]
 async fn apfa_takes_batches_filters_by_date_and_answers_in_the_background() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let get = async |target: &str| {
             send(cluster, &format!("GET /apfa{target}"), Value::Null).await?.ok(200)
         };
@@ -235,7 +235,7 @@ async fn a_language_model_writes_the_answer_and_its_claims_are_checked() -> Resu
     let model = axum::Router::new().route("/v1/chat/completions", axum::routing::post(complete));
     tokio::spawn(axum::serve(listener, model).into_future());
 
-    on_three_nodes(Options::default().set(&endpoint), async |cluster| {
+    on_three_nodes(Options::default().patient().set(&endpoint), async |cluster| {
         create(&cluster.clients()?, ELM).await?;
         create(
             &cluster.clients()?,

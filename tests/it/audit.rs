@@ -72,7 +72,8 @@ async fn the_audit_has_allowed_and_denied_calls_and_an_export_is_verified_offlin
 /// Reads and refused requests have no log entry of their own. Their audit records have the hash of the response.
 #[tier::faults]
 async fn a_record_has_the_hash_of_the_answer_that_no_entry_holds() -> Result<()> {
-    let cluster = Cluster::start(3, Options::default().set("audit.reads_per_mille=1000")).await?;
+    let cluster =
+        Cluster::start(3, Options::default().patient().set("audit.reads_per_mille=1000")).await?;
     let key = &cluster.tenant()?.api_key;
     let ask = |method, path| Request::new(method, path).bearer(key);
     let asked = [

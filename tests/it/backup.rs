@@ -44,7 +44,11 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
     let to = tempfile::tempdir()?;
     let cluster = Cluster::start(
         3,
-        options(to.path()).set("inference.delay_ms=40").set("cache.memory_mib=0"),
+        options(to.path())
+            .set("cluster.shards=16")
+            .patient()
+            .set("inference.delay_ms=40")
+            .set("cache.memory_mib=0"),
     )
     .await?;
     let done = submit(&cluster, 100).await?;
@@ -67,7 +71,7 @@ async fn a_backup_under_load_is_restored_into_one_node_that_grows_to_five() -> R
     let home = tempfile::tempdir()?;
     let text = restored(to.path(), Some(&first.id), &home.path().join("node-0/data")).await?;
     is_as_backed_up(&text, &first)?;
-    let mut cluster = Cluster::revive(home, &admin, &tenant, options(to.path())).await?;
+    let mut cluster = Cluster::revive(home, &admin, &tenant, options(to.path()).patient()).await?;
     let view = cluster.admins()?.cluster().await?.body;
     ensure!(view.cluster_id != old.cluster_id, "it is the old cluster");
     for node in &old.nodes {

@@ -155,14 +155,14 @@ fn no_secret(bytes: &[u8]) -> bool {
 #[tier::faults]
 async fn a_backup_made_during_writes_is_restored_from_the_bucket() -> Result<()> {
     let setting = Setting::new().await?;
-    let cluster = Cluster::start(3, setting.options("one")).await?;
+    let cluster = Cluster::start(3, setting.options("one").patient()).await?;
     let done = submit(&cluster, 60).await?;
     job_ends(&cluster, &done).await?;
     let results = results(&cluster, 1, &done).await?;
     let (writer, before) = keep_writing(&cluster).await?;
     let first = back_up(&cluster, 1).await.context("under writes")?;
     ensure!(writer.stop().await? > before.len(), "nothing was written meanwhile");
-    ensure!(first.groups.len() == 17 && first.blobs > Some(0), "{first:?}");
+    ensure!(first.groups.len() == cluster.shards() + 1 && first.blobs > Some(0), "{first:?}");
     digests_are_those_of_the_replicas(&cluster).await?;
     let cluster = replace_by_restore(&setting, cluster, &first, setting.options("two")).await?;
     all_is_known(&cluster, 0, &before, &done, &results).await
@@ -188,9 +188,9 @@ async fn replace_by_restore(
     Cluster::revive(home, &admin, &tenant, options).await
 }
 
-/// Starts nodes with the prefix `one`, and runs a job, so that their backups have blobs.
-async fn start_with_a_job(setting: &Setting, nodes: usize) -> Result<Cluster> {
-    let cluster = Cluster::start(nodes, setting.options("one")).await?;
+/// Starts nodes and runs a job, so that their backups have blobs.
+async fn start_with_a_job(nodes: usize, options: Options) -> Result<Cluster> {
+    let cluster = Cluster::start(nodes, options).await?;
     job_ends(&cluster, &submit(&cluster, 20).await?).await?;
     Ok(cluster)
 }
@@ -220,7 +220,7 @@ async fn failures_rise(cluster: &Cluster, from: u64) -> Result<()> {
 #[tier::faults]
 async fn a_wrong_secret_fails_a_backup_and_is_not_shown() -> Result<()> {
     let setting = &Setting::new().await?;
-    let cluster = &start_with_a_job(setting, 1).await?;
+    let cluster = &start_with_a_job(1, setting.options("one")).await?;
     let before = failures(cluster).await?;
     setting.write_credentials(WRONG)?;
     let begun = cluster.admin(0)?.begin_backup(&new_idempotency_key()).await?.body;
@@ -254,7 +254,9 @@ async fn has_come_to_nothing(cluster: &Cluster, id: &str) -> Result<()> {
 #[tier::faults]
 async fn a_service_that_dies_fails_one_backup_and_no_secret_is_shown() -> Result<()> {
     let mut setting = Setting::new().await?;
-    let cluster = &start_with_a_job(&setting, 3).await?;
+    // With 16 shards, the service dies in the middle of the backup.
+    let options = setting.options("one").set("cluster.shards=16").patient();
+    let cluster = &start_with_a_job(3, options).await?;
     let server = &mut setting.server;
     let before = failures(cluster).await?;
     server.dies_after(12);
@@ -331,7 +333,7 @@ fn files_below(dir: &Path) -> Result<Vec<PathBuf>> {
 #[tier::faults]
 async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() -> Result<()> {
     let setting = Setting::new().await?;
-    let cluster = start_with_a_job(&setting, 1).await?;
+    let cluster = start_with_a_job(1, setting.options("one")).await?;
     let backup = back_up(&cluster, 0).await?;
     drop(cluster);
     let (one, elsewhere) = (format!("{BUCKET}/one"), format!("{BUCKET}/elsewhere"));
@@ -362,7 +364,7 @@ async fn a_restore_that_cannot_read_its_backup_says_why_and_leaves_no_files() ->
 #[tier::faults]
 async fn a_schedule_deletes_older_backups_under_its_own_prefix_only() -> Result<()> {
     let setting = Setting::new().await?;
-    let cluster = start_with_a_job(&setting, 1).await?;
+    let cluster = start_with_a_job(1, setting.options("one")).await?;
     let first = back_up(&cluster, 0).await?;
     cluster.kill_all().await?;
     let there = setting.server.names();
@@ -395,7 +397,7 @@ async fn a_schedule_deletes_older_backups_under_its_own_prefix_only() -> Result<
 async fn requests_follow_the_bytes_and_a_backup_without_changes_stores_no_text() -> Result<()> {
     let setting = Setting::new().await?;
     let server = &setting.server;
-    let cluster = Cluster::start(1, setting.options("one")).await?;
+    let cluster = Cluster::start(1, setting.options("one").set("cluster.shards=16")).await?;
     let key = crate::stage::unlimited_account(&cluster, "many").await?.key;
     let document = |number| json!({"text": format!("Minutes {number}. ").repeat(80)});
     let batch = json!({"documents": Vec::from_iter((0..1_000).map(document))});

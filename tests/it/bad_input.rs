@@ -29,7 +29,7 @@ const SHOWN: usize = 40;
 
 #[tier::faults]
 async fn bad_input_gets_the_answer_of_the_catalogue_and_changes_nothing() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let keys = keys(cluster).await?;
         let document = Request::get("/openapi.json").send(&cluster.url(0)).await?.ok(200)?;
         let routes: Vec<Route> = operations(&document)?

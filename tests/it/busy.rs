@@ -45,7 +45,7 @@ struct Scan {
 
 #[tier::faults]
 async fn a_scan_goes_to_several_nodes() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;
         // The node estimates the time per document from earlier ones.
         scan(cluster, 0, home, &texts("first", 1)).await?;
@@ -67,7 +67,7 @@ async fn a_scan_goes_to_several_nodes() {
 /// round may score some texts twice.
 #[tier::faults]
 async fn equal_texts_at_once_are_scored_once() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;
         for round in 0..ROUNDS_MAX {
             let texts = texts(&format!("at once {round}"), AT_ONCE);
@@ -86,7 +86,7 @@ async fn equal_texts_at_once_are_scored_once() {
 /// Drains a node while it runs tasks. They must end there, at the first attempt.
 #[tier::faults]
 async fn a_drained_node_ends_its_tasks() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let home = &account(cluster, "busy", json!({})).await?;
         let documents = texts("drain", DOCUMENTS).into_iter().enumerate();
         let documents: Vec<Value> =

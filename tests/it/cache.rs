@@ -25,7 +25,7 @@ const PRICES: (u64, u64) = (1_000_000, 100_000);
 
 #[tier::faults]
 async fn a_result_is_made_again_when_its_time_is_over() {
-    let options = Options::default().set("cache.ttl_s=5");
+    let options = Options::default().patient().set("cache.ttl_s=5");
     on_three_nodes(options, async |cluster| {
         let home = account(cluster, "times", json!({})).await?;
         same("first", hits(&scan(cluster, 0, &home, &texts("ttl", 1)).await?), 0)?;
@@ -229,7 +229,7 @@ async fn no_plan_has_a_higher_price_for_cached_texts() {
 /// On a cluster of its own, because it compares the counters of a node.
 #[tier::faults]
 async fn a_tenant_learns_nothing_of_the_texts_of_another() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let one = account(cluster, "one", json!({})).await?;
         let other = priced_account(cluster, "other").await?;
         let shared = texts("shared by chance", DOCUMENTS);

@@ -210,7 +210,7 @@ async fn a_dead_letter_lets_the_next_message_pass_and_an_operator_sends_it_again
     })
     .await?;
     let not_allowed = Receiver::start(|_, _| false).await?;
-    on_three_nodes(receiver.options().set("outbox.dead_after_s=2"), async |cluster| {
+    on_three_nodes(receiver.options().patient().set("outbox.dead_after_s=2"), async |cluster| {
         let home = account(cluster, "home", json!({})).await?;
         let client = cluster.clients_of(&home.key)?;
         let refused = job(&format!("http://{}/", not_allowed.address));

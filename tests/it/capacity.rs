@@ -75,7 +75,7 @@ async fn groups(cluster: &Cluster) -> Result<usize> {
 #[tier::faults]
 async fn a_cluster_keeps_its_number_of_shards_through_a_restore() -> Result<()> {
     let to = tempfile::tempdir()?;
-    let cluster = Cluster::start(3, options(to.path()).set("cluster.shards=40")).await?;
+    let cluster = Cluster::start(3, options(to.path()).patient().set("cluster.shards=40")).await?;
     same("groups", groups(&cluster).await?, 41)?;
     let mut stored = Vec::new();
     let mut highest = 0;

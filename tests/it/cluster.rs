@@ -58,7 +58,7 @@ fn conflict(outcome: Result<impl std::fmt::Debug, ClientError>) -> Result<String
 
 #[tier::faults]
 async fn a_node_is_drained_and_undrained_and_shards_are_handed_over() -> Result<()> {
-    let cluster = Cluster::start(3, Options::default()).await?;
+    let cluster = Cluster::start(3, Options::default().set("cluster.shards=16").patient()).await?;
     let admin = cluster.admins()?;
     same("state", admin.drain_node("n2").await?.body.state.as_str(), "draining")?;
     // The new leaders are reported a moment after the state of the node.
@@ -88,7 +88,7 @@ async fn a_node_is_drained_and_undrained_and_shards_are_handed_over() -> Result<
 
 #[tier::faults]
 async fn a_node_of_four_is_removed_and_ends_and_a_wiped_one_comes_back_as_another() -> Result<()> {
-    let mut cluster = Cluster::start(4, Options::default()).await?;
+    let mut cluster = Cluster::start(4, Options::default().set("cluster.shards=16")).await?;
     let writer = cluster.client(0)?;
     let first = writer.create_key(&named("before"), &new_idempotency_key()).await?.body.key_id;
     let gone = 3;

@@ -89,7 +89,7 @@ fn presence(event: &ClusterEvent) -> Option<String> {
 
 #[tier::faults]
 async fn a_killed_owner_is_in_the_history() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().set("cluster.shards=16"), async |cluster| {
         until_all_are_up(cluster).await?;
         let view = cluster.admin(0)?.cluster().await?.body;
         let owner = view.nodes.iter().max_by_key(|node| node.shards_led).context("no nodes")?;
@@ -145,7 +145,7 @@ async fn a_restart_of_all_nodes_keeps_the_history() {
 
 #[tier::faults]
 async fn a_follower_gets_the_stored_and_the_new_events() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         until_all_are_up(cluster).await?;
         let states = EventFilter { kinds: vec!["node_state".to_owned()], since: None };
         let mut states = cluster.admin(1)?.follow_cluster_events(states, 0);

@@ -22,7 +22,7 @@ const GIVE_UP: &str = "give-up-retired";
 async fn a_node_with_a_damaged_log_gets_all_its_replicas_anew() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     flip_bit_in_log(&play.data)?;
-    play.comes_back(0..=16, &[]).await
+    play.comes_back(.., &[]).await
 }
 
 #[tier::faults]
@@ -30,14 +30,14 @@ async fn a_node_that_dies_while_it_is_mended_is_mended_later() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     std::fs::remove_dir_all(play.data.join("wal"))?;
     let deaths = ["readmit-given", "readmit-aside", "readmit-retired", "readmit-saved"];
-    play.comes_back(0..=16, &deaths).await
+    play.comes_back(.., &deaths).await
 }
 
 #[tier::faults]
 async fn a_node_without_its_log_never_votes_under_its_old_ids() -> Result<()> {
     let play = Play::begin(Options::default()).await?;
     std::fs::remove_dir_all(play.data.join("wal"))?;
-    play.comes_back(0..=16, &[]).await
+    play.comes_back(.., &[]).await
 }
 
 #[tier::faults]
@@ -127,7 +127,11 @@ impl Play {
 
     /// Restarts the node after it died once at each of the failpoints `deaths`. Checks that the replicas of the groups
     /// `lost` have new ids, that the others kept theirs, and that all of them vote.
-    async fn comes_back(self, lost: std::ops::RangeInclusive<u64>, deaths: &[&str]) -> Result<()> {
+    async fn comes_back(
+        self,
+        lost: impl std::ops::RangeBounds<u64>,
+        deaths: &[&str],
+    ) -> Result<()> {
         let Self { mut cluster, admin, name, data, before, key } = self;
         for place in deaths {
             die_at(&mut cluster, place).await.with_context(|| format!("death at {place}"))?;

@@ -103,7 +103,8 @@ async fn plant(cluster: &Cluster, key: &str, site: &Site) -> Result<()> {
 async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
     let to = tempfile::tempdir()?;
     let site = Site::start().await?;
-    let options = Options::default().set(&format!("backup.location={}", to.path().display()));
+    let options =
+        Options::default().patient().set(&format!("backup.location={}", to.path().display()));
     let options =
         options.set("payments.provider=signed").set("payments.webhook_secret=of the test");
     // The identity provider has a port of its own.
@@ -128,7 +129,8 @@ async fn a_planted_word_is_in_no_file_of_a_node_or_a_backup() -> Result<()> {
 
 #[tier::faults]
 async fn a_deleted_document_leaves_all_files_in_time_while_others_are_written() {
-    on_three_nodes(Options::default().set("storage.erase_within_s=10"), async |cluster| {
+    let options = Options::default().patient().set("storage.erase_within_s=10");
+    on_three_nodes(options, async |cluster| {
         let key = &crate::stage::unlimited_account(cluster, "writer").await?.key;
         let document = json!({"title": WORD, "text": WORD, "metadata": {WORD: WORD}});
         let id = text(&send(cluster, key, "POST /v1/documents", document).await?, "id")?;

@@ -231,7 +231,8 @@ async fn only_ids_are_left(cluster: &Cluster, home: &Account) -> Result<()> {
 
 #[tier::faults]
 async fn the_copies_of_a_deleted_document_leave_the_routes_at_once_and_the_files_in_time() {
-    on_three_nodes(Options::default().set("storage.erase_within_s=12"), async |cluster| {
+    let options = Options::default().patient().set("storage.erase_within_s=12");
+    on_three_nodes(options, async |cluster| {
         let desk = Desk::of(cluster, &unlimited_account(cluster, "home").await?);
         let planted = Planted::of(&desk, "marzipan").await?;
         desk.send(&format!("DELETE /v1/documents/{}", planted.id), Value::Null).await?.ok(200)?;

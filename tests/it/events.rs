@@ -156,7 +156,7 @@ async fn another_tenant_finds_no_events() {
 /// Pauses, resumes and cancels a job. One reader must see each change within a second.
 #[tier::faults]
 async fn pauses_and_ends_are_reported() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let home = &account(cluster, "pauses-and-ends-are-reported", json!({})).await?;
         let job = submit(cluster, home, "holds", 200).await?;
         let mut events = Events::open(&cluster.url(1), &home.key, &job, None).await?;
@@ -181,7 +181,7 @@ async fn pauses_and_ends_are_reported() {
 /// Opens streams that no client reads, and checks how much memory the node needs for them.
 #[tier::faults]
 async fn a_client_that_reads_nothing_needs_little_memory() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let home = &account(cluster, "stuck", json!({})).await?;
         let job = &run_job(cluster, home, DOCUMENTS).await?;
         let url = cluster.url(0);

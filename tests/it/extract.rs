@@ -12,8 +12,8 @@ use client::extract::{ExtractOptions, Format, Input};
 use client::uploads::NewUpload;
 use formats::process::memory;
 use serde_json::{Value, json};
-use tests::Cluster;
 use tests::raw::{Request, Response};
+use tests::{Cluster, Options};
 
 use crate::stage::{account, call, eventually, on_shared_nodes, on_three_nodes, same, text};
 use site::{PROSE, Site};
@@ -29,7 +29,8 @@ async fn beside_a_site(script: impl AsyncFnOnce(&Cluster, &Site) -> Result<()>) 
 /// Runs a test on three nodes of its own, which may call only its site and do not wait long for it.
 async fn alone_beside_a_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
     let site = Site::on_localhost().await.expect("a site");
-    let options = site.options().set("fetch.max_mib=1").set("fetch.timeout_s=4");
+    let options =
+        site.settings(Options::default().patient()).set("fetch.max_mib=1").set("fetch.timeout_s=4");
     on_three_nodes(options, async |cluster| script(cluster, &site).await).await;
 }
 

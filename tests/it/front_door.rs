@@ -11,7 +11,7 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::cli::Shell;
-use crate::stage::{Shared, account, call, eventually, same, text};
+use crate::stage::{Profile, account, call, eventually, on_profile, same, text};
 
 const PAGE: &str = "https://app.example";
 const FAILURES_MAX: u8 = 3;
@@ -21,13 +21,16 @@ const INSIDE: &str = "198.51.100.7";
 const OUTSIDE: &str = "203.0.113.7";
 
 async fn behind_a_proxy(script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
-    static NODE: Shared<Cluster> = Shared::new();
-    let options = Options::default()
+    on_profile(Profile::Public, script).await;
+}
+
+/// Adds the settings of a node behind a proxy.
+pub(crate) fn settings(options: Options) -> Options {
+    options
         .set(&format!("http.cors_origins={PAGE}"))
         .set("http.trusted_proxies=127.0.0.1")
         .set(&format!("auth.limiter.failures_max={FAILURES_MAX}"))
-        .set("auth.limiter.window_s=3600");
-    NODE.run(async || Cluster::start(1, options).await, script).await;
+        .set("auth.limiter.window_s=3600")
 }
 
 async fn send_from(node: &Cluster, address: &str, request: Request) -> Result<Response> {

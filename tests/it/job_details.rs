@@ -70,7 +70,7 @@ async fn run_job(client: &Client, documents: Vec<Document>) -> Result<String> {
 
 #[tier::faults]
 async fn a_document_of_a_running_job_is_read_before_it_has_a_result() {
-    on_three_nodes(slow_slot(), async |cluster| {
+    on_three_nodes(slow_slot().patient(), async |cluster| {
         let document = documents().pop().context("a document")?;
         let job = NewJob::scan(documents());
         let job = &cluster.clients()?.submit_job(&job, &new_idempotency_key()).await?.body.id;

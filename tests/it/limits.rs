@@ -78,7 +78,7 @@ async fn limits_are_reported_and_enforced_alike_on_every_node_and_survive_its_lo
 
 #[tier::faults]
 async fn a_used_up_minute_refuses_on_every_node_until_the_reported_time() {
-    on_three_nodes(Options::default().with_test_clock(), async |cluster| {
+    on_three_nodes(Options::default().patient().with_test_clock(), async |cluster| {
         let minute = refusals::a_minute_is_used_up(cluster).await?;
         refusals::a_new_minute_admits(cluster, &minute).await
     })

@@ -20,7 +20,7 @@ use tests::tree::root;
 use tests::{Cluster, Options};
 
 use crate::cli::Shell;
-use crate::stage::{Account, account, call, on_three_nodes, operator, same, text};
+use crate::stage::{Account, Profile, account, call, on_three_nodes, operator, same, text};
 
 const WITHIN: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_millis(50);
@@ -63,6 +63,15 @@ async fn a_sentence_encoder_finds_what_is_alike() -> Result<()> {
     has_the_published_cosines(&cluster, "in floats", 0.0002).await
 }
 
+#[tier::models]
+async fn the_built_in_engine_runs_a_sentence_encoder() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default().set("inference.engine=rten")).await?;
+    if !hub::install(&cluster, "encoder").await? {
+        return Ok(());
+    }
+    has_the_published_cosines(&cluster, "in 8 bits", 0.03).await
+}
+
 async fn has_the_published_cosines(cluster: &Cluster, name: &str, within: f64) -> Result<()> {
     let home = account(cluster, name, json!({})).await?;
     let texts =
@@ -95,9 +104,10 @@ pub(crate) async fn node_with_encoder() -> Result<Option<Cluster>> {
     Ok(Some(cluster))
 }
 
-#[tier::faults]
+#[tier::api]
 async fn an_installation_from_a_wrong_source_names_the_cause_and_changes_nothing() -> Result<()> {
-    let (cluster, directory) = (Cluster::start(1, Options::default()).await?, tempfile::tempdir()?);
+    let cluster = Profile::Public.nodes().await?;
+    let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("config.json"), "{}")?;
     let shell =
         Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: directory.path() };

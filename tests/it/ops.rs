@@ -99,7 +99,7 @@ fn verdicts(report: &Value, check: &str) -> Vec<String> {
 
 #[tier::faults]
 async fn every_node_reports_a_healthy_cluster_and_one_that_lost_a_node() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().set("cluster.shards=16"), async |cluster| {
         for i in 0..cluster.len() {
             let well = |_: i32, view: &Value| list(view, "problems").is_empty() && complete(view);
             wait_for_output(cluster, i, &["cluster", "status"], "a status without problems", well)
@@ -428,7 +428,7 @@ async fn a_node_that_is_not_ready_tells_how_it_is() -> Result<()> {
     .await?;
     let problem = seen.json()?;
     same("code", problem["code"].as_str(), Some("not_ready"))?;
-    same("groups", list(&problem["report"], "groups").len(), 17)?;
+    same("groups", list(&problem["report"], "groups").len(), cluster.shards() + 1)?;
     same("peers", problem["report"]["peers_up"].as_u64(), Some(0))?;
     let plain = Request::get("/readyz").send(&cluster.url(0)).await?.json()?;
     ensure!(plain["report"].is_null(), "{plain}");

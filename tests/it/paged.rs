@@ -92,7 +92,7 @@ async fn each_command_of_the_guide_exists_with_its_flags() {
 
 #[tier::faults]
 async fn three_of_five_nodes_take_traffic_for_the_shards_that_they_still_serve() {
-    on_nodes(5, Options::default(), async |cluster| {
+    on_nodes(5, Options::default().set("cluster.shards=16"), async |cluster| {
         let mut accounts = Vec::new();
         for _ in 0..40 {
             accounts.push(unlimited_account(cluster, "spread").await?);

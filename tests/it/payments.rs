@@ -12,8 +12,8 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::stage::{
-    Account, NODES, Shared, account, call, eventually, on_shared_nodes, on_three_nodes, operator,
-    same, text,
+    Account, NODES, Profile, account, call, eventually, on_profile, on_shared_nodes,
+    on_three_nodes, operator, same, text,
 };
 
 mod collection;
@@ -182,8 +182,7 @@ pub(crate) fn gateway() -> Options {
 
 /// Runs a test on one node with the signed gateway, which other tests use at the same time.
 async fn with_gateway(script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
-    static CLUSTER: Shared<Cluster> = Shared::new();
-    CLUSTER.run(async || Cluster::start(1, gateway()).await, script).await;
+    on_profile(Profile::Public, script).await;
 }
 
 /// A tenant with an open invoice of so many cents, and the id of the invoice.

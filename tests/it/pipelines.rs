@@ -263,7 +263,8 @@ async fn pages_are_retried_backfilled_and_crawled_by_the_examples() -> Result<()
     };
     let times =
         |path: &str| asked.lock().expect("no panic").iter().filter(|it| *it == path).count();
-    on_three_nodes(Options::default().set(&format!("fetch.allow={address}")), async |cluster| {
+    let options = Options::default().patient().set(&format!("fetch.allow={address}"));
+    on_three_nodes(options, async |cluster| {
         let client = cluster.clients_of(&unlimited_account(cluster, "reads pages").await?.key)?;
         client.put_pipeline("pages", &chain(&["extract", "store"])).await?;
         let run = client.start_run("pages", &pages(&["/early", "/late"])).await?.body;

@@ -21,7 +21,7 @@ async fn replicas_are_in_every_zone_and_are_made_again_when_a_node_stays_away() 
     let labelled = |zone: &str| vec!["--set".to_owned(), format!("node.labels=zone={zone}")];
     let options = Options {
         arguments: ZONES.map(labelled).to_vec(),
-        ..Options::default().set("cluster.replace_after_s=3")
+        ..Options::default().set("cluster.shards=16").set("cluster.replace_after_s=3")
     };
     let mut cluster = Cluster::start(ZONES.len(), options).await?;
     let names: Vec<String> = (0..ZONES.len()).map(|i| cluster.launcher().name(i)).collect();

@@ -221,8 +221,10 @@ async fn events_come_through_a_proxy_at_once_and_end() {
 #[tier::programs]
 async fn results_come_through_a_proxy_whole_or_as_an_error() {
     // The slower the documents, the smaller the tasks.
-    let options =
-        Options::default().set("inference.delay_ms=10").set("storage.checkpoint_interval_s=1");
+    let options = Options::default()
+        .patient()
+        .set("inference.delay_ms=10")
+        .set("storage.checkpoint_interval_s=1");
     on_three_nodes(options, async |cluster| {
         let Some(nginx) = Proxy::nginx(&cluster.url(0)).await.context("nginx")? else {
             skipped("results through a proxy that speaks HTTP/1.0", "nginx is not installed");

@@ -29,8 +29,9 @@ async fn a_cluster_without_a_majority_goes_on_from_one_copy() -> Result<()> {
     let listed = recover(&survivor, &[])?;
     let listed: serde_json::Value = serde_json::from_slice(&listed.stdout)?;
     let shards = listed["shards"].as_array().map_or(0, Vec::len);
-    same("copies", shards, 17)?;
-    let all: Vec<String> = (0..17).map(|shard| shard.to_string()).collect();
+    let groups = cluster.shards() + 1;
+    same("copies", shards, groups)?;
+    let all: Vec<String> = (0..groups).map(|shard| shard.to_string()).collect();
     let all = all.join(",");
     let unasked = recover(&survivor, &["--shard", &all])?;
     same("exit code without an answer", unasked.status.code(), Some(2))?;
@@ -50,7 +51,7 @@ async fn a_cluster_without_a_majority_goes_on_from_one_copy() -> Result<()> {
         let whole = |shard: &client::cluster::ShardView| {
             shard.voters() == 2 && shard.replicas.iter().all(|replica| replica.node != gone)
         };
-        view.shards.len() == 17 && view.shards.iter().all(whole)
+        view.shards.len() == groups && view.shards.iter().all(whole)
     })
     .await?;
     admin.remove_node(&gone).await?;

@@ -28,7 +28,7 @@ const PASSWORD: &str = "a hive of forty frames";
 fn layout(regions: &[&str]) -> Options {
     Options {
         arguments: regions.iter().map(|region| arguments(region)).collect(),
-        ..Options::default()
+        ..Options::default().set("cluster.shards=16")
     }
 }
 

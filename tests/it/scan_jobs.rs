@@ -117,7 +117,7 @@ async fn the_trace_tells_why(cluster: &Cluster, i: usize, answer: &Response) -> 
 
 #[tier::faults]
 async fn without_a_backlog_each_node_scores_itself_with_the_same_verdict() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let texts = json!({"texts": [ATTACK, HARMLESS]});
         let mut first: Option<Value> = None;
         for i in 0..cluster.len() {

@@ -66,7 +66,8 @@ async fn a_cached_verdict_serves_only_its_source() {
 
 #[tier::faults]
 async fn texts_that_other_nodes_score_keep_their_source() {
-    let options = Options::default().set("inference.slots=1").set("inference.delay_ms=20");
+    let options =
+        Options::default().patient().set("inference.slots=1").set("inference.delay_ms=20");
     on_three_nodes(options, async |cluster| {
         // The blanks make each text new to the cache. The request is too much for one slot.
         let texts: Vec<_> = (0..72).map(|n| format!("{REQUEST}{}", " ".repeat(n))).collect();

@@ -12,7 +12,8 @@ use tokio::sync::Mutex;
 pub(crate) mod inbox;
 pub(crate) mod lasting;
 
-pub(crate) use lasting::{listen, shared_nodes};
+pub(crate) use lasting::{Profile, listen, shared_nodes};
+pub(crate) use skip::skipped;
 
 pub(crate) const NODES: usize = 3;
 
@@ -41,7 +42,12 @@ pub(crate) async fn on_nodes(
 
 /// Runs a test on the [`shared_nodes`].
 pub(crate) async fn on_shared_nodes(script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
-    let played = match shared_nodes().await {
+    on_profile(Profile::Main, script).await;
+}
+
+/// Runs a test on the lasting nodes of a profile.
+pub(crate) async fn on_profile(profile: Profile, script: impl AsyncFnOnce(&Cluster) -> Result<()>) {
+    let played = match profile.nodes().await {
         Ok(cluster) => script(&cluster).await,
         Err(error) => Err(error),
     };
@@ -50,7 +56,7 @@ pub(crate) async fn on_shared_nodes(script: impl AsyncFnOnce(&Cluster) -> Result
     }
 }
 
-/// A fixture for the tests of one module, whose settings contradict those of the [`shared_nodes`]. It ends when no
+/// A fixture for the tests of one module, whose settings contradict those of every [`Profile`]. It ends when no
 /// test uses it; the tests of a module run together.
 pub(crate) struct Shared<T>(Mutex<Weak<T>>);
 
@@ -164,17 +170,4 @@ pub(crate) async fn eventually<T>(
         Ok(check().await.map_or_else(|error| Probe::NotYet(format!("{error:#}")), Probe::Done))
     };
     Ok(until(what, within, probe).await?)
-}
-
-/// Reports a check that this host cannot run.
-#[expect(clippy::print_stderr, reason = "a skipped proof must be seen")]
-pub(crate) fn skipped(what: &str, reason: &str) {
-    eprintln!("SKIPPED: {what}: {reason}");
-    // The caller of the tests can collect the skipped checks in this file.
-    if let Some(path) = std::env::var_os("SKEP_SKIPPED") {
-        let file = std::fs::File::options().create(true).append(true).open(path);
-        let line = format!("{what}: {}\n", reason.replace('\n', " "));
-        file.and_then(|mut file| std::io::Write::write_all(&mut file, line.as_bytes()))
-            .expect("SKEP_SKIPPED is a file that can be written");
-    }
 }

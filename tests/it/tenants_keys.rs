@@ -240,7 +240,7 @@ async fn a_key_does_only_what_its_scopes_allow() {
 
 #[tier::faults]
 async fn the_pages_of_a_list_have_every_row_once() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let home = &account(cluster, "home", json!({})).await?;
         let cluster = &*cluster;
         let make = |n: usize| {

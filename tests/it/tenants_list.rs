@@ -20,7 +20,7 @@ struct Listed {
 
 impl Listed {
     async fn start() -> Result<Listed> {
-        let cluster = Cluster::start(NODES, Options::default()).await?;
+        let cluster = Cluster::start(NODES, Options::default().patient()).await?;
         let mut tenants = Vec::new();
         for (number, name) in NAMES.into_iter().enumerate() {
             let plan = if number % 2 == 0 { "starter" } else { "professional" };

@@ -73,6 +73,7 @@ impl Site {
         std::fs::write(home.path("ca.pem"), &home.nodes.pem)?;
         std::fs::write(home.path("clients.pem"), &home.clients.pem)?;
         let options = Options::default()
+            .patient()
             .set(&format!("http.tls.certificate={}", home.path("node.pem").display()))
             .set(&format!("http.tls.client_ca={}", home.path("clients.pem").display()))
             .set("http.tls.client_auth=optional")

@@ -49,8 +49,10 @@ async fn collector() -> Result<(String, Spans)> {
 #[tier::faults]
 async fn a_request_that_its_caller_traces_is_followed_to_the_owner() -> Result<()> {
     let (url, spans) = collector().await?;
-    let options =
-        Options::default().set(&format!("traces.endpoint={url}")).set("traces.sampled_per_mille=0");
+    let options = Options::default()
+        .patient()
+        .set(&format!("traces.endpoint={url}"))
+        .set("traces.sampled_per_mille=0");
     let cluster = Cluster::start(3, options).await?;
     let key = &cluster.tenant()?.api_key;
     let body = r#"{"docs": [{"id": "a", "content": "a text of this test"}]}"#;

@@ -220,7 +220,7 @@ async fn wrong_queries_and_a_comparison_without_stripe_are_refused() {
 
 #[tier::faults]
 async fn overdue_yen_of_all_shards_are_listed_and_counted_once() {
-    on_three_nodes(Options::default().set("payments.metrics=true"), async |cluster| {
+    on_three_nodes(Options::default().patient().set("payments.metrics=true"), async |cluster| {
         let cluster = &*cluster;
         let terms = json!({"currency": "JPY", "due_days": 0, "seller": {"name": "<Hive>"}, "footer": "<Bank>"});
         operator(cluster, 0, "PATCH", "/v1/books/terms", Some(&terms)).await?.ok(200)?;

@@ -2,9 +2,7 @@
 
 use super::site::{PAGE, Site};
 use super::*;
-use crate::models::bundle;
-use crate::search::serve;
-use crate::stage::{on_nodes, on_shared_nodes};
+use crate::stage::{Profile, on_profile, on_shared_nodes};
 
 const QUESTION: &str = "When is the rent due?";
 const PRICED: [&str; 7] =
@@ -88,8 +86,7 @@ fn other_work(lease: &str, site: &Site) -> Vec<Row> {
 #[tier::faults]
 async fn every_route_counts_its_work_once_on_its_own_meter() -> Result<()> {
     let site = Site::start().await?;
-    on_nodes(1, site.options(), async |cluster| {
-        serve(cluster, "encoder", bundle("vector.tar")?).await?;
+    on_profile(Profile::Models, async |cluster| {
         let prices = BTreeMap::from(PRICED.map(|meter| (meter, each(1))));
         let home = &tenant_on(cluster, "all", json!({"prices": prices})).await?;
         let lease = store_lease(cluster, home).await?;

@@ -6,7 +6,6 @@ use anyhow::Result;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _};
 use serde_json::Value;
-use tests::Options;
 
 use crate::stage::listen;
 
@@ -37,10 +36,6 @@ impl Site {
         };
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
         Ok(site)
-    }
-
-    pub(super) fn options(&self) -> Options {
-        Options::default().set(&format!("fetch.allow={}", self.address))
     }
 
     pub(super) fn url(&self, path: &str) -> String {

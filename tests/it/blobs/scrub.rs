@@ -20,7 +20,7 @@ fn options() -> Options {
 
 #[tier::faults]
 async fn a_flipped_byte_on_one_node_is_healed_without_a_read() {
-    on_three_nodes(options(), async |cluster| {
+    on_three_nodes(options().patient(), async |cluster| {
         store(cluster).await?;
         flip(cluster, 1)?;
         eventually("a sound copy", WITHIN, async || same("healed", has_text(cluster, 1), true))

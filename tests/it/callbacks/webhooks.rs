@@ -38,7 +38,7 @@ async fn a_failing_webhook_is_paused_alone_and_its_delivery_is_sent_again() -> R
     let receiver =
         Receiver::start(move |path, _| path == "/bad" && is_mended.get().is_none()).await?;
     let not_allowed = Receiver::start(|_, _| false).await?;
-    on_three_nodes(receiver.options().set("outbox.dead_after_s=2"), async |cluster| {
+    on_three_nodes(receiver.options().patient().set("outbox.dead_after_s=2"), async |cluster| {
         let home = account(cluster, "home", json!({})).await?;
         let (client, other) = (cluster.clients_of(&home.key)?, cluster.clients()?);
         ensure!(create(&client, &not_allowed, "", "job.failed").await.is_err(), "another port");

@@ -3,10 +3,9 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::raw::Request;
-use tests::{Cluster, Options};
 
 use crate::openapi::operations;
-use crate::stage::call;
+use crate::stage::{Profile, call};
 
 const SECRET: &str = "confidential";
 /// The beginnings of all paths that such a key may read.
@@ -36,9 +35,9 @@ const OF_BOOKS: [&str; 2] = ["/v1/books", "/v1/books/terms"];
 const CONTENT: [&str; 6] =
     ["/erasure", "/promotion", "/meter-export", "/records", "/config", "/features"];
 
-#[tier::faults]
+#[tier::api]
 async fn a_key_for_monitoring_reads_the_cluster_and_no_content() -> Result<()> {
-    let cluster = Cluster::start(1, Options::default()).await?;
+    let cluster = Profile::Public.nodes().await?;
     let url = cluster.url(0);
     let tenant = cluster.tenant()?;
     let document = json!({"title": SECRET, "text": SECRET});

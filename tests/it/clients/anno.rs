@@ -8,7 +8,9 @@ use tests::raw::{Request, Response};
 use tests::{Cluster, Options};
 
 use crate::backup::site::Site;
-use crate::stage::{account, call, eventually, listen, on_nodes, on_shared_nodes, same, text};
+use crate::stage::{
+    Profile, account, call, eventually, listen, on_nodes, on_profile, on_shared_nodes, same, text,
+};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -51,7 +53,7 @@ async fn pages_are_fetched_crawled_and_watched_in_the_shapes_of_anno() {
     .await;
 }
 
-#[tier::faults]
+#[tier::api]
 async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> {
     let listener = listen().await?;
     let address = listener.local_addr()?;
@@ -64,7 +66,7 @@ async fn a_fetch_beyond_the_share_of_its_tenant_may_be_repeated() -> Result<()> 
         axum::serve(listener, axum::Router::new().route("/", axum::routing::get(page)))
             .into_future(),
     );
-    on_nodes(1, Options::default().set(&format!("fetch.allow={address}")), async |cluster| {
+    on_profile(Profile::Public, async |cluster| {
         let anno = Anno::on(cluster).await?;
         let fetch = async || {
             let body = json!({"url": format!("http://{address}/")});

@@ -2,10 +2,12 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use tests::Cluster;
 use tests::raw::{Request, Response};
-use tests::{Cluster, Options};
 
-use crate::stage::{account, call, on_nodes, on_shared_nodes, same, text, unlimited_account};
+use crate::stage::{
+    Profile, account, call, on_profile, on_shared_nodes, same, text, unlimited_account,
+};
 
 const PASSWORD: &str = "correct horse battery";
 const QUESTION: &str = "When is the deposit due?";
@@ -112,11 +114,9 @@ async fn two_tabs_share_a_cookie_and_an_older_one_ends_the_session() {
     .await;
 }
 
-#[tier::faults]
+#[tier::api]
 async fn a_person_registers_once_and_signs_in_with_a_form_of_a_listed_origin() {
-    let options =
-        Options::default().set("auth.signup=true").set("http.cors_origins=https://app.example");
-    on_nodes(1, options, async |cluster| {
+    on_profile(Profile::Public, async |cluster| {
         let url = cluster.url(0);
         let person =
             json!({"email": "author@example.com", "password": PASSWORD, "terms_accepted": true});

@@ -158,7 +158,7 @@ async fn each_route_is_limited_metered_and_audited_like_its_native_twin() -> Res
     let address = listener.local_addr()?;
     let site = axum::Router::new().fallback(async || Html(format!("<p>{TEXT}</p>")));
     tokio::spawn(axum::serve(listener, site).into_future());
-    let options = Options::default().set(&format!("fetch.allow={address}"));
+    let options = Options::default().patient().set(&format!("fetch.allow={address}"));
     on_three_nodes(options, async |cluster| {
         serve(cluster, "vector", bundle("vector.tar")?).await?;
         let reranker = "cross-encoder/ms-marco-MiniLM-L6-v2 --task reranker";

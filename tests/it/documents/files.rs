@@ -16,7 +16,7 @@ use tests::{Cluster, Options};
 
 use super::commands::{Desk, IMPORT, PRUNE};
 use crate::stage::{
-    call, eventually, on_nodes, on_shared_nodes, on_three_nodes, same, skipped, text,
+    Profile, call, eventually, on_profile, on_shared_nodes, on_three_nodes, same, skipped, text,
 };
 use crate::uploads::samples::docx;
 
@@ -380,9 +380,9 @@ async fn ocr_adds_a_version_keeps_an_edit_and_is_not_repeated() {
     .await;
 }
 
-#[tier::faults]
+#[tier::api]
 async fn without_tesseract_a_scan_is_refused_with_the_way_to_get_it() {
-    on_nodes(1, Options::default().set("ocr.program=no-such-program"), async |cluster| {
+    on_profile(Profile::Public, async |cluster| {
         let folder = tempfile::tempdir()?;
         std::fs::write(folder.path().join("a.txt"), "One.")?;
         std::fs::write(folder.path().join("b.pdf"), pdf(&["~Two."]))?;

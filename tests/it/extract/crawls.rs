@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use client::extract::NewCrawl;
 use client::{Client, new_idempotency_key};
 use serde_json::{Value, json};
-use tests::Cluster;
+use tests::{Cluster, Options};
 
 use super::site::{self, PROSE, Site};
 use super::{beside_a_site, get, post};
@@ -15,9 +15,12 @@ use crate::stage::{account, eventually, on_three_nodes, same, text};
 pub(super) const WITHIN: Duration = Duration::from_secs(90);
 
 /// Runs a test on three nodes of its own that wait long for a site, and compares their replicas afterwards.
-async fn beside_a_slow_site(script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>) {
+async fn beside_a_slow_site(
+    options: Options,
+    script: impl AsyncFnOnce(&mut Cluster, &Site) -> Result<()>,
+) {
     let site = Site::start().await.expect("a site");
-    let options = site.options().set("fetch.timeout_s=120");
+    let options = site.settings(options).set("fetch.timeout_s=120");
     on_three_nodes(options, async |cluster| {
         script(cluster, &site).await?;
         cluster.digests().await.map(drop)
@@ -50,7 +53,7 @@ fn endless(site: &Site) -> NewCrawl {
 
 #[tier::faults]
 async fn each_page_has_one_result_after_two_kills() {
-    beside_a_slow_site(async |cluster, site| {
+    beside_a_slow_site(Options::default(), async |cluster, site| {
         let client = cluster.clients()?;
         site.hold("/9/");
         let job = client.crawl(&endless(site)).await?.body.id;
@@ -148,7 +151,7 @@ async fn a_quota_ends_a_crawl() {
 
 #[tier::faults]
 async fn a_slow_site_holds_up_no_scan() {
-    beside_a_slow_site(async |cluster, site| {
+    beside_a_slow_site(Options::default().patient(), async |cluster, site| {
         let submit = async |kind: &str, contents: Vec<String>| {
             let document =
                 |(id, content): (u32, _)| json!({"id": id.to_string(), "content": content});

@@ -47,8 +47,8 @@ impl Site {
         Ok(site)
     }
 
-    pub(super) fn options(&self) -> Options {
-        Options::default().set(&format!("fetch.allow={}", self.address))
+    pub(super) fn settings(&self, options: Options) -> Options {
+        options.set(&format!("fetch.allow={}", self.address))
     }
 
     pub(super) fn url(&self, path: &str) -> String {

@@ -1,14 +1,13 @@
 //! Searches, answers and conversations of a user are as if the hidden documents did not exist.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tests::Options;
 
 use super::{Team, grant};
-use crate::stage::{eventually, on_nodes, on_shared_nodes, same, text};
+use crate::language_model::server::Server;
+use crate::stage::{Profile, eventually, on_profile, on_shared_nodes, same, text};
 
 const DEPOSIT: &str = "The deposit for Alder Lodge is 2400 euros.";
 const QUESTION: &str = "How much is the deposit for Alder Lodge?";
@@ -53,8 +52,7 @@ async fn overview(team: &Team<'_>, token: &str) -> Result<Vec<Value>> {
 
 #[tier::faults]
 async fn a_restricted_document_changes_no_score_count_or_cursor() {
-    on_nodes(1, Options::default(), async |cluster| {
-        crate::search::serve(cluster, "encoder", crate::models::bundle("vector.tar")?).await?;
+    on_profile(Profile::Models, async |cluster| {
         let team = Team::on(cluster).await?;
         let token = team.user("author", "viewer").await?;
         team.create(&team.key, json!({"text": DEPOSIT})).await?;
@@ -146,36 +144,23 @@ async fn a_repeated_search_never_gets_the_response_of_another_caller() {
     .await;
 }
 
-#[tier::faults]
+#[tier::api]
 async fn a_hidden_turn_is_not_sent_to_the_language_model() -> Result<()> {
-    let prompt = Arc::new(Mutex::new(String::new()));
-    let last = Arc::clone(&prompt);
     // The model says nothing, so the answers are sentences of the documents.
-    let model =
-        async move |body: String| *last.lock().expect("no test panics with the lock") = body;
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    let endpoint = format!("answers.endpoint=http://{}/v1", listener.local_addr()?);
-    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(model)).into_future());
-    on_nodes(1, Options::default().set(&endpoint), async |cluster| {
-        let team = Team::on(cluster).await?;
-        let token = team.user("author", "editor").await?;
-        let id = team.create(&team.key, json!({"text": DEPOSIT})).await?;
-        team.create(
-            &team.key,
-            json!({"text": "Pets are welcome in Oak House.", "collection": "pets"}),
-        )
+    let (model, cluster) = Server::lasting().await?;
+    let team = Team::on(&cluster).await?;
+    let token = team.user("author", "editor").await?;
+    let id = team.create(&team.key, json!({"text": DEPOSIT})).await?;
+    team.create(&team.key, json!({"text": "Pets are welcome in Oak House.", "collection": "pets"}))
         .await?;
-        team.send(&token, "POST /v1/answers", question()).await?.ok(200)?;
-        for (grants, has_history) in [(grant("author", "viewer"), true), (json!([]), false)] {
-            team.restrict(&id, grants).await?;
-            let next = json!({"question": "Are pets welcome in Oak House?", "collection": "pets",
+    team.send(&token, "POST /v1/answers", question()).await?.ok(200)?;
+    for (grants, has_history) in [(grant("author", "viewer"), true), (json!([]), false)] {
+        team.restrict(&id, grants).await?;
+        let next = json!({"question": "Are pets welcome in Oak House?", "collection": "pets",
                 "conversation_id": "chat"});
-            team.send(&token, "POST /v1/answers", next).await?.ok(200)?;
-            let sent = std::mem::take(&mut *prompt.lock().expect("no test panics with the lock"));
-            same(&sent, [sent.contains("Pets"), sent.contains("2400")], [true, has_history])?;
-        }
-        Ok(())
-    })
-    .await;
+        team.send(&token, "POST /v1/answers", next).await?.ok(200)?;
+        let sent = model.last_prompt()?;
+        same(&sent, [sent.contains("Pets"), sent.contains("2400")], [true, has_history])?;
+    }
     Ok(())
 }

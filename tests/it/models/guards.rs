@@ -18,7 +18,7 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/models");
 const SHIPS: &str = "the ships stayed in the harbour on monday . the ships stayed in the harbour on monday . the ships \
     stayed in the harbour on monday .";
 
-#[tier::api]
+#[tier::faults]
 async fn an_installed_guard_decides_thorough_scans_and_marks_hits() {
     on_nodes(1, Options::default(), async |cluster| {
         let shell = Shell { node: &cluster.url(0), key: cluster.admin_key()?, directory: Path::new(FIXTURES) };
@@ -41,7 +41,7 @@ async fn an_installed_guard_decides_thorough_scans_and_marks_hits() {
     .await;
 }
 
-#[tier::api]
+#[tier::faults]
 async fn an_attack_keeps_its_mark_while_an_edit_of_another_passage_waits_for_the_guard() {
     on_nodes(1, Options::default().set("inference.delay_ms=300"), async |cluster| {
         let shell = Shell {

@@ -17,7 +17,8 @@ async fn a_missing_backup_and_a_location_that_is_not_shared_are_reported() -> Re
     let own = |home: &tempfile::TempDir| {
         vec!["--set".to_owned(), format!("backup.location={}", home.path().display())]
     };
-    let options = Options { arguments: homes.iter().map(own).collect(), ..Options::default() };
+    let options =
+        Options { arguments: homes.iter().map(own).collect(), ..Options::default().patient() };
     let cluster = Cluster::start(NODES, options).await?;
     is_reported(&cluster, 0, "no_backup", "the cluster has no complete backup yet").await?;
 

@@ -62,7 +62,7 @@ async fn usage_keeps_its_day_through_outages_of_stripe_and_of_skep() -> Result<(
     .await
 }
 
-#[tier::api]
+#[tier::faults]
 async fn priorities_reach_stripe_and_its_reports_reach_the_export() -> Result<()> {
     let meters = Meters::default();
     let cluster = Cluster::start(1, meters.serve().await?).await?;

@@ -24,7 +24,7 @@ for body, secret, age_s in json.loads(sys.argv[1]):
 #[tier::programs]
 async fn a_checkout_is_retried_by_the_rules_of_stripe() -> Result<()> {
     let stripe = StandIn::start().await?;
-    on_nodes(2, options(&stripe), async |cluster| {
+    on_nodes(2, options(&stripe).patient(), async |cluster| {
         let home = account(cluster, "home", json!({})).await?;
         let advice = |status, advice| Fault::Header(status, "stripe-should-retry", advice);
         stripe.fail(&[Fault::Header(429, "retry-after", "1"), advice(400, "true")]);

@@ -42,7 +42,7 @@ async fn five_of_many_guesses_at_once_are_judged_for_known_and_unknown_accounts(
 /// The nodes are its own, because the passwords of other tests would wait in the same queue.
 #[tier::faults]
 async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_three_nodes(Options::default().patient(), async |cluster| {
         let author = Person::new(cluster, "viewer").await?;
         same("wrong", at_once(cluster, 4, &author.email, "wrong").await?, vec![401; 4])?;
         let mut clients = Vec::new();

@@ -16,6 +16,7 @@ async fn rotation_deletion_and_pruning_reach_the_location_that_a_promotion_has_l
     let [shared, of_eu] = ["shared", "eu"].map(|name| places.path().join(name));
     [&shared, &of_eu].into_iter().try_for_each(std::fs::create_dir).unwrap();
     let mut options = layout(&["eu", "us", "ap"])
+        .patient()
         .set(&format!("backup.location={}", shared.display()))
         .set("backup.retained_backups=2");
     options.arguments[0]

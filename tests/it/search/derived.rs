@@ -129,7 +129,7 @@ async fn the_tasks_of_a_lost_worker_are_done_by_the_others() {
     .await;
 }
 
-#[tier::api]
+#[tier::faults]
 async fn a_tenant_with_a_backlog_does_not_hold_up_the_vectors_of_another() {
     on_nodes(1, slow(50), async |cluster| {
         store_clauses(cluster, 2_000).await?;
@@ -145,7 +145,7 @@ async fn a_tenant_with_a_backlog_does_not_hold_up_the_vectors_of_another() {
     .await;
 }
 
-#[tier::api]
+#[tier::faults]
 async fn stored_verdicts_spare_a_search_its_scans_and_follow_edits() {
     on_nodes(1, slow(0), async |cluster| {
         let client = cluster.clients()?;

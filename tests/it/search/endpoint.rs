@@ -58,7 +58,7 @@ async fn best(cluster: &Cluster, query: &str, mode: &str) -> Result<Value> {
     Ok(found["data"][0]["document_id"].take())
 }
 
-#[tier::api]
+#[tier::faults]
 async fn limits_and_outages_of_the_endpoint_leave_no_passage_without_its_vector() {
     let status = Arc::new(AtomicU16::new(200));
     let url = server(Arc::clone(&status)).await.unwrap();

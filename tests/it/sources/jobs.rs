@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use tests::Options;
 
 use super::{REQUEST, new_key, refused_field, scan};
-use crate::models::bundle;
 use crate::shares::WAIT;
-use crate::stage::{call, eventually, on_shared_nodes, on_three_nodes, same, text};
+use crate::stage::{
+    Profile, call, eventually, on_profile, on_shared_nodes, on_three_nodes, same, text,
+};
 
 pub(super) fn job_of(kind: &str, options: &Value) -> Value {
     json!({"type": kind, "documents": [{"id": "a", "content": REQUEST}], "options": options})
@@ -152,13 +153,12 @@ async fn types_that_do_not_scan_refuse_a_source() {
 
 #[tier::faults]
 async fn models_that_are_no_detectors_refuse_a_source() {
-    on_three_nodes(Options::default(), async |cluster| {
+    on_profile(Profile::Models, async |cluster| {
         let key = new_key(cluster).await?;
-        for (model, file) in [("mood", "small.tar"), ("vectors", "vector.tar")] {
-            crate::search::serve(cluster, model, bundle(file)?).await?;
+        for model in ["mood", "encoder"] {
             let mut job = job_of("scan", &as_document());
             job["model"] = json!(model);
-            let response = call(cluster, 1, &key, "POST", "/v1/jobs", Some(&job)).await?;
+            let response = call(cluster, 0, &key, "POST", "/v1/jobs", Some(&job)).await?;
             same(model, refused_field(&response)?, json!("/options/source"))?;
         }
         Ok(())

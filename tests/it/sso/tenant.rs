@@ -20,7 +20,7 @@ pub(super) struct Tenant<'a> {
 
 pub(super) async fn with_tenant(script: impl AsyncFnOnce(&Tenant<'_>) -> Result<()>) {
     static CLUSTER: Shared<Cluster> = Shared::new();
-    let options = Options::default().set("fetch.allow=127.0.0.1");
+    let options = Options::default().patient().set("fetch.allow=127.0.0.1");
     let options = options.set(&format!("http.public_url={PUBLIC_URL}"));
     let with_provider = async |cluster: &Cluster| {
         let account = unlimited_account(cluster, &client::new_idempotency_key()).await?;
