@@ -36,40 +36,22 @@ pub struct ProtocolRange {
 impl ProtocolRange {
     /// Versions that this build supports.
     pub const SUPPORTED: Self = Self { min: 1, max: 17 };
+    /// Oldest version at which this build serves tenants. Below it, a node only takes part in the upgrade.
+    pub const OLDEST_SERVED: u16 = 16;
     /// First version in which jobs have more options than a priority, and plans a weight.
     pub const JOB_LIFECYCLE: u16 = 2;
-    /// First version in which an operator's idempotency key is valid for the whole cluster.
-    pub const OPERATOR_IDEMPOTENCY: u16 = 3;
-    /// First version in which every change of a tenant can require its current version.
-    pub const CONDITIONAL_UPDATES: u16 = 4;
     /// First version in which audit records have the hash of a response without a committed outcome.
     pub const AUDIT_RESPONSE_HASH: u16 = 5;
     /// First version in which the meta group stores cluster events.
     pub const CLUSTER_EVENTS: u16 = 6;
-    /// First version in which jobs have a type, a name and the nodes of their tasks.
-    pub const JOB_DETAILS: u16 = 6;
-    /// First version in which shards count usage by day.
-    pub const USAGE_BY_DAY: u16 = 6;
-    /// First version in which lists of tenants and of audit records have filters.
-    pub const LIST_FILTERS: u16 = 6;
     /// First version in which operator keys have rights, and API keys the time of their last use.
     pub const CALLERS: u16 = 6;
-    /// First version with detectors in the registry, and with approvals of batches.
-    pub const DETECTION: u16 = 6;
     /// First version with records, timers, retention, and digests that are sums.
     pub const RECORDS: u16 = 6;
-    /// First version with the outbox.
-    pub const OUTBOX: u16 = 6;
     /// First version with documents, uploads, extraction, analyses, webhooks and schedules.
     pub const WORKLOADS: u16 = 7;
-    /// First version in which owners index jobs and audit records.
-    pub const HISTORY_INDEX: u16 = 8;
     /// First version in which requests are admitted before their work, and plans limit the stored bytes.
     pub const ADMISSION: u16 = 9;
-    /// First version with rerankers, readers and taggers in the registry, and with jobs that anonymize.
-    pub const READERS: u16 = 9;
-    /// First version in which a scan job names the source of its documents.
-    pub const SOURCES: u16 = 9;
     /// First version with external ids, batches, kept files, remarks on versions, rules for the targets of redlines,
     /// and boolean searches.
     pub const DOCUMENT_TOOLS: u16 = 9;
@@ -88,8 +70,6 @@ impl ProtocolRange {
     pub const RARE_REPORTS: u16 = 14;
     /// First version with the feed of events, pipelines, the log of questions, and measures.
     pub const FEED: u16 = 15;
-    /// First version with regions.
-    pub const REGIONS: u16 = 16;
     /// First version in which nodes exchange their health, replicas list the blobs that they lack, and the meta group
     /// records the time.
     pub const HEALTH: u16 = 17;

@@ -11,6 +11,7 @@ use client::keys::NewKey;
 use client::{Call, Client, all_pages, new_idempotency_key};
 use protocol::nodes::Directory;
 use protocol::versions::{BLOB_STORE, ProtocolRange};
+use tests::raw::Request;
 use tests::{Cluster, Options, Probe, corpus, until};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -19,9 +20,11 @@ use crate::payments::gateway;
 use crate::payments::upgrade::Debtor;
 use crate::stage::{call, eventually, same, shared_nodes, skipped};
 
+mod unfinished;
+
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const UPGRADED_WITHIN: Duration = Duration::from_secs(60);
-/// Environment variable with the binary of the previous release. Without it, the test takes that of `benches/keep`.
+/// Environment variable with the binary of the previous release.
 const PREVIOUS: &str = "SKEP_PREVIOUS_BIN";
 
 /// Starts a node whose directory has a file of another version. It must report that and exit.
@@ -148,12 +151,20 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     let options = options.set("storage.checkpoint_s=1");
     let mut cluster = Cluster::start(3, options).await?;
     let current = tests::binary()?;
-    let mut debtor = Debtor::new(&cluster).await?;
+    ensure!(current != previous, "{PREVIOUS} names this build");
+    let version = active_version(&cluster.url(0)).await?;
+    let mut debtor = Debtor::new(&cluster, version).await?;
     let mut written = Vec::new();
     let (stop, stopped) = oneshot::channel();
     let jobs = tokio::spawn(run_jobs(cluster.clients()?, stopped));
     let steps = [(0, &current), (0, &previous), (0, &current), (1, &current), (2, &current)];
     for (step, (i, binary)) in steps.into_iter().enumerate() {
+        same("the version beside an old node", active_version(&cluster.url(0)).await?, version)?;
+        if version >= ProtocolRange::TEAMS {
+            share_group(&cluster, step)
+                .await
+                .with_context(|| format!("groups before step {step}"))?;
+        }
         debtor.step(&cluster).await.with_context(|| format!("money before step {step}"))?;
         cluster.digests().await.with_context(|| format!("before step {step}"))?;
         cluster.stop(i).await?;
@@ -168,11 +179,18 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
         cluster.digests().await.with_context(|| format!("after step {step}"))?;
     }
     let client = cluster.clients()?;
-    until("the new protocol version", UPGRADED_WITHIN, async || {
-        let put = client.put_dataset("new", &DatasetFields::default(), None).await;
-        Ok(put.map_or_else(|error| Probe::NotYet(error.to_string()), |_| Probe::Done(())))
-    })
-    .await?;
+    for i in 0..cluster.len() {
+        eventually("the new protocol version", UPGRADED_WITHIN, async || {
+            same(
+                "the version",
+                active_version(&cluster.url(i)).await?,
+                ProtocolRange::SUPPORTED.max,
+            )
+        })
+        .await?;
+    }
+    client.put_dataset("new", &DatasetFields::default(), None).await?;
+    share_group(&cluster, steps.len()).await?;
     drop(stop);
     let completed = jobs.await??;
     let listed = all_pages(async |cursor| client.jobs(None, cursor).await).await?;
@@ -180,6 +198,25 @@ async fn the_release_before_and_this_one_work_in_one_cluster() -> Result<()> {
     verify_audit(&cluster, &previous).await?;
     debtor.owes_what_it_owed(&cluster).await?;
     cluster.digests().await.map(drop)
+}
+
+async fn active_version(url: &str) -> Result<u16> {
+    let mut version = Request::get("/version").send(url).await?.ok(200)?;
+    Ok(serde_json::from_value(version["wire"]["active"].take())?)
+}
+
+/// Writes a group of users, which needs protocol version 17, through one node and reads it through all.
+async fn share_group(cluster: &Cluster, step: usize) -> Result<()> {
+    let key = &cluster.tenant()?.api_key;
+    let path = format!("/v1/groups/step-{step}");
+    let group = serde_json::json!({});
+    let written =
+        call(cluster, step % cluster.len(), key, "PUT", &path, Some(&group)).await?.ok(200)?;
+    for i in 0..cluster.len() {
+        let read = call(cluster, i, key, "GET", &path, None).await?.ok(200)?;
+        same("the group", &read["name"], &written["name"])?;
+    }
+    Ok(())
 }
 
 /// Makes a record with details, and lets the verifier of the previous release check the export.
@@ -237,15 +274,11 @@ async fn read_everywhere(cluster: &Cluster, written: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// The binary of the previous release. `None`, with a message, if this machine has none.
+/// The binary of the previous release. `None`, with a message, if the variable is not set.
 fn previous() -> Result<Option<PathBuf>> {
-    if let Some(binary) = std::env::var_os(PREVIOUS) {
-        return Ok(Some(std::path::absolute(binary)?));
-    }
-    let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("kept/skep-95f610c4");
-    if !kept.is_file() {
-        skipped("the release before", &format!("run benches/keep, or set {PREVIOUS}"));
+    let Some(binary) = std::env::var_os(PREVIOUS) else {
+        skipped("the release before", &format!("set {PREVIOUS}"));
         return Ok(None);
-    }
-    Ok(Some(kept))
+    };
+    Ok(Some(std::path::absolute(binary)?))
 }

@@ -130,7 +130,7 @@ async fn get(
     Granted(caller): Granted<DOCUMENTS_READ>,
     path: Keyed<String>,
 ) -> Result<axum::Json<Value>, Problem> {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let name = key(path)?;
     let id = old_ids::resolve(&app, &caller, &name).await?;
     let (document, _) = stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
@@ -247,7 +247,7 @@ async fn find(
     Query(SearchQuery { search, offset, limit, least, created_ms }): Query<SearchQuery>,
 ) -> HttpResult {
     let admitted = metering::Admitted::of_get(&app, &caller).await?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let query = search.query.question.clone();
     let began = Instant::now();
     let hits = search.run(&app, &viewpoint, admitted.grant()).await?.hits;
@@ -288,7 +288,7 @@ async fn similar(
     path: Keyed<String>,
     Query(Similar { limit, least }): Query<Similar>,
 ) -> HttpResult {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let name = key(path)?;
     let id = old_ids::resolve(&app, &caller, &name).await?;
     let (document, _) = stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
@@ -358,7 +358,7 @@ async fn index_status(
     app: App,
     caller: Caller<DOCUMENTS_READ>,
 ) -> Result<axum::Json<Value>, Problem> {
-    let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
+    let all = indexes::status(&app, &caller.viewpoint()).await?;
     let active = all.iter().find(|index| index.kind == "vector").cloned().unwrap_or_default();
     let status = if all.iter().any(|index| index.pending > 0) { "building" } else { "ready" };
     Ok(axum::Json(

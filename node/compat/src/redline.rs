@@ -35,7 +35,7 @@ const OFFSET_MAX: u64 = 5_000;
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
-        .with(handler!(root), Guards::OPEN)
+        .with(handler!(root), Guards::OPEN.at_every_version())
         .undescribed(
             "/redline/docs",
             axum::routing::get(async || Redirect::temporary("/docs/")),
@@ -182,7 +182,7 @@ async fn get(
     let id = old_ids::resolve(&app, &caller, &name).await?;
     let parts = Parts { shown_id: Some(name), text: true, version: None };
     let consistency = Consistency::Linearizable;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     documents::read(&app, &viewpoint, id, &parts, consistency, &Conditions::default()).await
 }
 
@@ -408,7 +408,7 @@ async fn find(
 ) -> Result<axum::Json<Value>, Problem> {
     let limit = limit.unwrap_or_else(|| within.map_or(10, |_| PAGE_LIMIT_MAX as u64)) as usize;
     let end = offset + limit;
-    let found = find.first(app, &caller.viewpoint(app).await?, within, end).await?;
+    let found = find.first(app, &caller.viewpoint(), within, end).await?;
     let hits = found.complete(end)?.into_iter().skip(offset);
     metering::count(app, caller, metering::Request::Uncounted).await?;
     let mut ids = BTreeMap::new();

@@ -15,7 +15,6 @@ use protocol::features::Feature;
 use protocol::jobs::{JobType, Priority, Status};
 use protocol::peer::Filter;
 use protocol::records::{BadKey, Check, RecordId, RecordKey, Write};
-use protocol::versions::ProtocolRange;
 use serde_json::{Value, json};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -207,7 +206,6 @@ fn recommendation(Tuning { method, is_thorough, is_reranked }: Tuning) -> Value 
     operation_id = "smartcompute_queue",
     responses((status = 200, description = "`queue_size`, `processing_jobs` and `next_jobs`", body = Value)))]
 async fn queue(app: App, caller: Caller<JOBS_READ>) -> HttpResult {
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
     let range = JobRange { tenant: caller.tenant, after: None, limit: JOBS_MAX, ascending: false };
     let filter = Filter { statuses: vec![Status::Queued, Status::Running], ..Filter::default() };
     let read = reads::find_jobs_by_details(range, filter, Some(JobType::Analyze), None);

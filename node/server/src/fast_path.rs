@@ -7,12 +7,14 @@
 use std::cell::RefCell;
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use actors::key_cache::{Admitted, CachedKey, KeyCache, TightestLimit};
 use bytes::BytesMut;
 use prometheus::{Histogram, IntCounter};
 use protocol::id::base62_digits;
+use protocol::versions::ProtocolRange;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use web::context::HttpState;
@@ -36,6 +38,8 @@ struct Inner {
     http_state: HttpState,
     answered: IntCounter,
     seconds: Histogram,
+    /// The protocol version never falls, so the cluster map is read only until this is set.
+    serves_tenants: AtomicBool,
 }
 
 impl std::fmt::Debug for FastPath {
@@ -48,7 +52,8 @@ impl FastPath {
     /// A fast path that admits requests from this key cache.
     pub fn new(key_cache: KeyCache, http_state: HttpState) -> Self {
         let (answered, seconds) = http_state.metrics.handles("POST", "/v1/limits/check", "200");
-        Self { inner: Arc::new(Inner { key_cache, http_state, answered, seconds }) }
+        let serves_tenants = AtomicBool::new(false);
+        Self { inner: Arc::new(Inner { key_cache, http_state, answered, seconds, serves_tenants }) }
     }
 
     /// The length of the body that follows a head, if the request may take the fast path.
@@ -58,6 +63,9 @@ impl FastPath {
 
     /// Writes the response to a whole request into `out`, or returns `false` for the normal path.
     pub(super) fn answer(&self, head: &[u8], body: &[u8], out: &mut BytesMut) -> bool {
+        if !self.serves_tenants() {
+            return false;
+        }
         let began = Instant::now();
         let Some(plain) = Plain::read(head) else { return false };
         let Some(units) = units(body) else { return false };
@@ -68,6 +76,16 @@ impl FastPath {
         self.inner.answered.inc();
         self.inner.seconds.observe(began.elapsed().as_secs_f64());
         true
+    }
+
+    fn serves_tenants(&self) -> bool {
+        let Inner { serves_tenants, http_state, .. } = &*self.inner;
+        if serves_tenants.load(Ordering::Relaxed) {
+            return true;
+        }
+        let is_served = http_state.status.wire().active >= Some(ProtocolRange::OLDEST_SERVED);
+        serves_tenants.store(is_served, Ordering::Relaxed);
+        is_served
     }
 
     fn write(&self, key: &CachedKey, admitted: &Admitted, out: &mut BytesMut) {

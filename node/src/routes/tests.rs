@@ -1,7 +1,7 @@
 //! Tests that the API document is valid and complete, keeps its operation ids, and matches the SDKs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{ErrorKind, Write as _};
+use std::io::ErrorKind;
 use std::process::Command;
 
 use serde_json::Value;
@@ -9,6 +9,7 @@ use web::docs;
 
 mod bodies;
 mod generators;
+mod guards;
 mod media;
 
 // The program of the package openapi-spec-validator from PyPI, if it is not in PATH.
@@ -127,7 +128,6 @@ fn the_whole_table_is_described_without_a_reference_to_nowhere() {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "a skipped test must be seen")]
 fn the_document_passes_a_validator() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("openapi.json");
@@ -139,7 +139,10 @@ fn the_document_passes_a_validator() {
             assert!(said.status.success(), "{}", String::from_utf8_lossy(&description));
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("SKIPPED: {program} is not installed; set {VALIDATOR} to run this test");
+            skip::skipped(
+                "the validation of the API document",
+                &format!("{program} is not installed; set {VALIDATOR}"),
+            );
         }
         Err(error) => panic!("{program}: {error}"),
     }
@@ -147,7 +150,6 @@ fn the_document_passes_a_validator() {
 
 /// `UPDATE_SDKS=1` writes the files instead of comparing them; `just sdks` sets it.
 #[test]
-#[expect(clippy::print_stderr, reason = "a skipped test must be seen")]
 fn the_sdks_have_the_operations_and_types_of_the_document() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("openapi.json");
@@ -163,14 +165,7 @@ fn the_sdks_have_the_operations_and_types_of_the_document() {
             assert!(output.status.success(), "run `just sdks`: {reason}");
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let reason =
-                "python3 is not installed, so the SDKs are NOT compared with the API document";
-            eprintln!("SKIPPED: {reason}");
-            if let Some(path) = std::env::var_os("SKEP_SKIPPED") {
-                let mut file =
-                    std::fs::File::options().append(true).create(true).open(path).unwrap();
-                writeln!(file, "{reason}").unwrap();
-            }
+            skip::skipped("the comparison of the SDKs", "python3 is not installed");
         }
         Err(error) => panic!("python3: {error}"),
     }

@@ -12,9 +12,7 @@ use protocol::jobs::NodeInstance;
 use protocol::limits::{BillingContext, ConcurrencySlot};
 use protocol::peer::LimitsView;
 use protocol::prices::Meter;
-use protocol::records::Write;
 use protocol::tenants::Status;
-use protocol::versions::ProtocolRange;
 use raft::boxed;
 
 use crate::app::{App, CommittedWrite, Proposed, RoutedResponse, unanswered};
@@ -38,10 +36,9 @@ pub enum Admitted {
 impl App {
     /// Asks whether the limits would take some work. The answer spends nothing.
     #[boxed]
-    pub async fn admit(&self, tenant: TenantId, mut demand: Demand) -> Result<Admitted, Problem> {
+    pub async fn admit(&self, tenant: TenantId, demand: Demand) -> Result<Admitted, Problem> {
         let bytes = demand.bytes;
         let map = self.map()?;
-        demand.meter = demand.meter.filter(|_| map.protocol_version >= ProtocolRange::BILLING);
         let answer = admission::ask(&self.system.router, &map, tenant, demand).await;
         match answer.map_err(|error| unanswered(&error))? {
             Answer::Granted(grant) => {
@@ -66,13 +63,6 @@ impl App {
             Admitted::Work(grant) => Ok(grant),
             Admitted::Repeated(_) => Err(Code::Internal.into()),
         }
-    }
-
-    /// The write that makes a transaction pay for one unit of a meter, once every node knows meters.
-    pub fn metered(&self, meter: Meter) -> Vec<Write> {
-        Vec::from_iter(
-            self.check_protocol(ProtocolRange::BILLING).ok().map(|()| Write::Meter(meter, 1)),
-        )
     }
 
     /// 507 if new content would use the reserve of this node's disk.

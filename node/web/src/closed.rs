@@ -7,7 +7,6 @@ use actors::key_cache::CachedKey;
 use protocol::TenantId;
 use protocol::features::{Feature, Features, Flags};
 use protocol::jobs::{JobProfile, JobType};
-use protocol::versions::ProtocolRange;
 use raft::boxed;
 
 use crate::app::App;
@@ -28,9 +27,6 @@ pub async fn refusal_of_work(
     tenant: TenantId,
     needed: Features,
 ) -> Result<Option<Problem>, Problem> {
-    if app.check_protocol(ProtocolRange::PEOPLE).is_err() {
-        return Ok(None);
-    }
     let (stored, _) = app.fetch_with(reads::tenant(tenant), Consistency::Stale).await?.value;
     let flags = match app.record(tenant, Flags::record(), Consistency::Stale).await {
         Ok((record, _)) => record.value().map_err(|_| Code::Internal)?,

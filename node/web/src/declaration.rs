@@ -18,6 +18,7 @@ use crate::journal::{Journaled, Kinds};
 use crate::operations::Operations;
 use crate::sweep::Sweeper;
 use crate::timers::{self, TimerQueue};
+use crate::versions;
 
 /// Makes the state of a feature, or says which setting is wrong.
 type MakeState = fn(&mut Start<'_>) -> Result<(), String>;
@@ -145,14 +146,28 @@ impl Declaration {
     #[must_use]
     pub fn run(&self, app: &App) -> Vec<SupervisedTask> {
         let queues = self.timers.clone();
-        let for_timers = app.clone();
-        let timers = move || timers::run(for_timers.clone(), queues.clone());
-        let tasks = self.tasks.iter().map(|&(name, run)| {
-            let for_task = app.clone();
-            app.system.supervise(name, move || run(for_task.clone()))
-        });
-        tasks.chain([app.system.supervise("timers", timers)]).collect()
+        let timers =
+            supervise(app, "timers", move |app| Box::pin(timers::run(app, queues.clone())));
+        let tasks = self.tasks.iter().map(|&(name, run)| supervise(app, name, run));
+        tasks.chain([timers]).collect()
     }
+}
+
+/// Starts a loop as soon as all nodes can read what it writes.
+fn supervise(
+    app: &App,
+    name: &'static str,
+    run: impl Fn(App) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+) -> SupervisedTask {
+    let for_task = app.clone();
+    app.system.supervise(name, move || {
+        let host = Arc::clone(&for_task.system.host);
+        let work = run(for_task.clone());
+        async move {
+            versions::until_served(&host).await;
+            work.await;
+        }
+    })
 }
 
 /// The settings and the directory from which a feature makes its state.

@@ -32,7 +32,7 @@ impl FromSegment for Code {
 
 /// The described routes of this file.
 pub fn operations<S: Clone + Send + Sync + 'static>() -> Operations<S> {
-    Operations::new().with(handler!(problem), Guards::OPEN)
+    Operations::new().with(handler!(problem), Guards::OPEN.at_every_version())
 }
 
 /// Response of `/problems/{code}`.

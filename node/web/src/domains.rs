@@ -6,7 +6,6 @@
 
 use base::host_names::parse;
 use protocol::records::{Check, Collection, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, TenantId, Time};
 use raft::boxed;
 use serde::{Deserialize, Serialize};
@@ -123,12 +122,9 @@ struct Domain<'a> {
 }
 
 impl<'a> Domain<'a> {
-    /// `None` for a text that is no host name, and while the cluster has no directory.
+    /// `None` for a text that is no host name.
     fn of(app: &'a App, text: &str) -> Result<Option<Self>, Problem> {
         let Ok(host) = parse(text) else { return Ok(None) };
-        if app.map()?.protocol_version < ProtocolRange::PEOPLE {
-            return Ok(None);
-        }
         let digest = app.digest("domain", &[host.as_str().as_bytes()])?;
         let directory = TenantId::directory_of(&digest);
         Ok(Some(Self { app, host, directory, key: RecordKey::of_id(digest) }))

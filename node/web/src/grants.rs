@@ -8,7 +8,6 @@ use protocol::documents::Document;
 use protocol::id::DocumentId;
 use protocol::people::{Member, Reader, UserId};
 use protocol::records::{IndexEntry, RecordKey};
-use protocol::versions::ProtocolRange;
 use protocol::{Digest, TenantId};
 use raft::boxed;
 
@@ -31,15 +30,10 @@ pub struct Viewpoint {
 }
 
 impl<const S: u8> Caller<S> {
-    /// The viewpoint of this caller. Until all nodes know grants, a user has that of an API key.
-    pub async fn viewpoint(&self, app: &App) -> Result<Viewpoint, Problem> {
-        let knows_grants = || app.check_protocol(ProtocolRange::PEOPLE).is_ok();
-        if self.user().is_some() && !knows_grants() {
-            // Another node may have the new version already, and may have restricted a document.
-            app.sync_map().await?;
-        }
-        let user = self.user().filter(|_| knows_grants()).cloned();
-        Ok(Viewpoint { tenant: self.tenant, user, context: Some(Arc::clone(&self.context)) })
+    /// The viewpoint of this caller.
+    pub fn viewpoint(&self) -> Viewpoint {
+        let user = self.user().cloned();
+        Viewpoint { tenant: self.tenant, user, context: Some(Arc::clone(&self.context)) }
     }
 }
 

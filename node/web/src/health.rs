@@ -80,12 +80,12 @@ where
     HttpState: FromRef<S>,
 {
     Operations::new()
-        .with(handler!(livez), Guards::OPEN)
-        .with(handler!(readyz), Guards::OPEN)
-        .with(handler!(trafficz), Guards::OPEN)
-        .with(handler!(health), Guards::OPEN)
-        .with(handler!(version), Guards::OPEN)
-        .with(handler!(metrics), Guards::OPEN)
+        .with(handler!(livez), Guards::OPEN.at_every_version())
+        .with(handler!(readyz), Guards::OPEN.at_every_version())
+        .with(handler!(trafficz), Guards::OPEN.at_every_version())
+        .with(handler!(health), Guards::OPEN.at_every_version())
+        .with(handler!(version), Guards::OPEN.at_every_version())
+        .with(handler!(metrics), Guards::OPEN.at_every_version())
 }
 
 /// Is the process alive

@@ -9,7 +9,6 @@ use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use protocol::TenantId;
 use protocol::documents::search::{History, HistoryQuery, Request};
-use protocol::versions::ProtocolRange;
 use search::query::Query;
 use search::rows::{BLOCK_ROWS, Position};
 use serde::Serialize;
@@ -123,7 +122,6 @@ impl Listing<'_> {
         if self.tenant == TenantId::CLUSTER || self.consistency != Consistency::Linearizable {
             return None;
         }
-        self.app.check_protocol(ProtocolRange::HISTORY_INDEX).ok()?;
         let ascending = self.page.order == Order::Ascending;
         let search = HistoryQuery { list: self.list, query: words.0.clone(), from, ascending };
         let found =

@@ -52,6 +52,7 @@ pub mod steps;
 pub mod sweep;
 pub mod timers;
 pub mod users;
+mod versions;
 
 pub use raft::boxed;
 

@@ -3,12 +3,17 @@
 //! Invariant: the guards travel with the handler, so they hold wherever it is mounted: at its route, below the prefix of
 //! a facade, and behind a tool of MCP. The API document is made from the same declaration.
 
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::http::request::Parts;
+use axum::middleware::map_request_with_state;
 use axum::routing::MethodRouter;
-use axum::{Extension, Router};
 use protocol::features::{Feature, Features};
 use protocol::operators::Right;
+use protocol::versions::ProtocolRange;
 use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::{Operation, ParameterIn};
 /// Adds a layer to a [`handler!`].
@@ -18,9 +23,10 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 pub use utoipa_axum::routes as handler;
 
 use crate::app::App;
+use crate::context::Context;
 use crate::error::{Code, Problem};
-use crate::openapi;
 use crate::query::NoQuery;
+use crate::{openapi, versions};
 
 /// Extension of the API document that names the right which an operator key needs.
 const OPERATOR_RIGHT: &str = "x-operator-right";
@@ -38,6 +44,16 @@ pub struct Guards {
     pub(crate) needs_majority: bool,
     /// The description names parameters of the query, so the handler reads it.
     has_query: bool,
+    protocol: Protocol,
+}
+
+/// The protocol versions at which an operation works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Protocol {
+    /// All at which tenants are served. Only a released operation may leave its version out.
+    Unstated,
+    Since(u16),
+    Every,
 }
 
 /// The kind of caller that an operation admits.
@@ -94,6 +110,20 @@ impl Guards {
         Self { admits_feed_token: true, ..self }
     }
 
+    /// It is 503 until this protocol version is active. A new operation that needs no new version states
+    /// [`ProtocolRange::OLDEST_SERVED`].
+    #[must_use]
+    pub const fn since(self, version: u16) -> Self {
+        Self { protocol: Protocol::Since(version), ..self }
+    }
+
+    /// It also works below [`ProtocolRange::OLDEST_SERVED`], because operators watch or finish an upgrade with it. It
+    /// may send and write only what the nodes of every release can read.
+    #[must_use]
+    pub const fn at_every_version(self) -> Self {
+        Self { protocol: Protocol::Every, ..self }
+    }
+
     const fn of(callers: Callers, right: Right) -> Self {
         Self {
             callers,
@@ -103,12 +133,22 @@ impl Guards {
             admits_feed_token: false,
             needs_majority: true,
             has_query: false,
+            protocol: Protocol::Unstated,
         }
     }
 
     /// The guards of the operation that a request has reached.
     pub(crate) fn of_request(request: &Parts) -> Result<Self, Problem> {
         request.extensions.get().copied().ok_or_else(|| Code::Internal.into())
+    }
+
+    fn check_protocol(self, active: Option<u16>) -> Result<(), Problem> {
+        let needed = match self.protocol {
+            Protocol::Every => return Ok(()),
+            Protocol::Unstated => ProtocolRange::OLDEST_SERVED,
+            Protocol::Since(version) => version.max(ProtocolRange::OLDEST_SERVED),
+        };
+        versions::check(active, needed)
     }
 
     /// Refuses the parameters of a request whose operation has none.
@@ -149,51 +189,83 @@ impl Guards {
     }
 }
 
+/// Checks the protocol version, also for handlers without a caller, and gives the other guards to the extractors.
+async fn guard(State(guards): State<Guards>, mut request: Request) -> Result<Request, Problem> {
+    let context = request.extensions().get::<Arc<Context>>();
+    guards.check_protocol(context.and_then(|context| context.protocol))?;
+    request.extensions_mut().insert(guards);
+    Ok(request)
+}
+
 /// Operations with their guards and descriptions.
-pub struct Operations<S = App>(OpenApiRouter<S>);
+pub struct Operations<S = App> {
+    router: OpenApiRouter<S>,
+    without_version: Vec<(Method, String)>,
+}
 
 impl<S: Clone + Send + Sync + 'static> Operations<S> {
     #[must_use]
     pub fn new() -> Self {
-        Self(OpenApiRouter::default())
+        Self { router: OpenApiRouter::default(), without_version: Vec::new() }
     }
 
     /// Adds the operation of a [`handler!`].
     #[must_use]
-    pub fn with(self, handler: UtoipaMethodRouter<S>, mut guards: Guards) -> Self {
+    pub fn with(mut self, handler: UtoipaMethodRouter<S>, mut guards: Guards) -> Self {
         let (schemas, mut described, handler) = handler;
-        for (method, operation) in described.paths.values_mut().flat_map(openapi::operations_mut) {
-            guards.has_query |=
-                openapi::has_parameter(operation, |it| it.parameter_in == ParameterIn::Query);
-            guards.describe(&method, operation);
+        for (path, item) in &mut described.paths {
+            for (method, operation) in openapi::operations_mut(item) {
+                guards.has_query |=
+                    openapi::has_parameter(operation, |it| it.parameter_in == ParameterIn::Query);
+                guards.describe(&method, operation);
+                if guards.protocol == Protocol::Unstated {
+                    self.without_version.push((method, path.clone()));
+                }
+            }
         }
-        Self(self.0.routes((schemas, described, handler.layer(Extension(guards)))))
+        let handler = handler.layer(map_request_with_state(guards, guard));
+        self.router = self.router.routes((schemas, described, handler));
+        self
     }
 
     /// Adds a route that the API document leaves out, such as a WebSocket or a redirect.
     #[must_use]
-    pub fn undescribed(self, path: &str, handler: MethodRouter<S>, guards: Guards) -> Self {
-        Self(self.0.route(path, handler.layer(Extension(guards))))
+    pub fn undescribed(mut self, path: &str, handler: MethodRouter<S>, guards: Guards) -> Self {
+        self.router = self.router.route(path, handler.layer(map_request_with_state(guards, guard)));
+        self
     }
 
     #[must_use]
-    pub fn merge(self, other: Self) -> Self {
-        Self(self.0.merge(other.0))
+    pub fn merge(mut self, other: Self) -> Self {
+        self.router = self.router.merge(other.router);
+        self.without_version.extend(other.without_version);
+        self
     }
 
     /// The same operations below `/NAME`, with ids that begin with `NAME_`.
     #[must_use]
     pub fn below(mut self, name: &str) -> Self {
-        let items = self.0.get_openapi_mut().paths.paths.values_mut();
+        let items = self.router.get_openapi_mut().paths.paths.values_mut();
         for (_, operation) in items.flat_map(openapi::operations_mut) {
             operation.operation_id = operation.operation_id.take().map(|id| format!("{name}_{id}"));
         }
-        Self(OpenApiRouter::default().nest(&format!("/{name}"), self.0))
+        let prefix = format!("/{name}");
+        for (_, path) in &mut self.without_version {
+            path.insert_str(0, &prefix);
+        }
+        self.router = OpenApiRouter::default().nest(&prefix, self.router);
+        self
+    }
+
+    /// The methods and paths of the described operations whose guards state no protocol version.
+    #[must_use]
+    pub fn without_version(&self) -> &[(Method, String)] {
+        &self.without_version
     }
 
     /// The router, and the description of its operations.
     pub fn split(self) -> (Router<S>, OpenApi) {
-        OpenApiRouter::with_openapi(openapi::base()).merge(self.0).split_for_parts()
+        OpenApiRouter::with_openapi(openapi::base()).merge(self.router).split_for_parts()
     }
 }
 

@@ -7,7 +7,6 @@ use actors::key_cache::SlotGuard;
 use api::records::{Resource, Versioned};
 use axum::http::StatusCode;
 use protocol::records::{Admission, Check, Collection, RecordId, RecordKey, Transaction};
-use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId};
 use raft::boxed;
 use serde::Serialize;
@@ -129,7 +128,6 @@ impl App {
         T: Serialize + DeserializeOwned,
         F: Future<Output = Result<(Transaction, T), Problem>>,
     {
-        self.check_protocol(ProtocolRange::WORKLOADS)?;
         for attempt in 1..=ATTEMPTS_MAX {
             let (mut transaction, value) = match decide().await {
                 Ok(decided) => decided,
@@ -185,7 +183,6 @@ impl App {
         if write.key.is_none() || !is_of_state {
             return Err(problem);
         }
-        self.check_protocol(ProtocolRange::WORKLOADS)?;
         // No record has this version, and the refusal is neither stored under the key nor audited.
         let name = RecordKey::constant("replay");
         let id = RecordId { collection: name.clone(), key: name };

@@ -10,7 +10,6 @@ use axum::{Extension, Json};
 use protocol::records::{
     self, Admission, Check, IndexEntry, Record, RecordId, RecordKey, Transaction, Write,
 };
-use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply, TenantId, codec};
 use raft::boxed;
 use serde::Serialize;
@@ -96,7 +95,6 @@ impl App {
         id: RecordId,
         consistency: Consistency,
     ) -> Result<(Record, Served), Problem> {
-        self.check_protocol(ProtocolRange::RECORDS)?;
         let fetched = self.fetch_with(reads::record(tenant, id), consistency).await?;
         Ok((fetched.value, fetched.served))
     }
@@ -134,7 +132,6 @@ impl App {
         index: Option<IndexEntry>,
     ) -> Result<Vec<(C, records::RecordVersion)>, Problem> {
         const MAX: u64 = 10_000;
-        self.check_protocol(ProtocolRange::RECORDS)?;
         let mut all = Vec::new();
         let mut after = None;
         while (all.len() as u64) < MAX {
@@ -212,7 +209,6 @@ impl App {
         writes: Vec<Write>,
         request: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
-        self.check_protocol(ProtocolRange::RECORDS)?;
         let (admission, _held) = self.admission_of(caller, &writes, 0)?;
         let command =
             Command::Transact(caller.tenant, Box::new(Transaction { checks, admission, writes }));
@@ -256,7 +252,6 @@ impl App {
     ) -> Result<(Vec<(RecordId, Record)>, Option<String>, Served), Problem> {
         let (collection, index) = selection;
         let Read { query: page, consistency } = page;
-        self.check_protocol(ProtocolRange::RECORDS)?;
         let cursors = self.cursors()?;
         let scope = tenant.to_string();
         let list = collection.unwrap_or_default();

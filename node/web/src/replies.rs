@@ -178,7 +178,7 @@ impl<'a, const S: u8> IdempotentRequest<'a, S> {
             None => None,
         };
         if let Some((kept, _)) = kept {
-            let viewpoint = caller.viewpoint(app).await?;
+            let viewpoint = caller.viewpoint();
             if let Some(body) = kept.body
                 && viewpoint.sees_all(app, &kept.quoted).await?
                 && has_source(app, tenant, kept.source).await?

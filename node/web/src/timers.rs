@@ -9,7 +9,6 @@ use futures::future::BoxFuture;
 use protocol::TenantId;
 use protocol::records::RecordId;
 use protocol::records::timers::Queue;
-use protocol::versions::ProtocolRange;
 use raft::Group;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -132,11 +131,10 @@ async fn step(timers: TimerQueue, due: Due) -> Duration {
     }
 }
 
-/// Whether a tenant may not work. Owners of earlier releases would never wake its resting records.
+/// Whether a tenant may not work.
 #[must_use]
 pub fn tenant_rests(app: &App, tenant: TenantId) -> bool {
     let shard = app.map().ok().map(|map| map.shard_of(tenant));
     let group = shard.and_then(|shard| app.system.host.group(shard));
-    app.check_protocol(ProtocolRange::ADMISSION).is_ok()
-        && group.is_some_and(|group| may_work(&group.view(), tenant).is_err())
+    group.is_some_and(|group| may_work(&group.view(), tenant).is_err())
 }

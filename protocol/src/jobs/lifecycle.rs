@@ -89,14 +89,6 @@ impl Default for JobSpec {
     }
 }
 
-impl JobSpec {
-    /// Whether all options but the priority have their defaults.
-    #[must_use]
-    pub fn is_plain(&self) -> bool {
-        *self == Self { priority: self.priority, ..Self::default() }
-    }
-}
-
 /// Options of a job, its failures, and its links to retries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
@@ -245,7 +237,6 @@ mod tests {
         let cause = FailureCause::new(FailureCode::WorkerLost, &"n2 is gone ".repeat(100));
         assert_eq!(cause.detail.chars().count(), CAUSE_CHARS_MAX);
         let spec = JobSpec { run_at: Some(Time(7)), deadline_ms: Some(9), ..JobSpec::default() };
-        assert!(!spec.is_plain() && JobSpec::default().is_plain());
         let attempt = FailedAttempt { not_before: Time(3), cause: cause.clone() };
         let lifecycle = JobLifecycle {
             spec,

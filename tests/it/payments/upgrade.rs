@@ -1,6 +1,7 @@
 //! Invoices, credits and payments during a rolling upgrade: a tenant owes afterwards what it owed before.
 
 use anyhow::{Context, Result, ensure};
+use protocol::versions::ProtocolRange;
 use serde_json::{Value, json};
 use tests::Cluster;
 
@@ -14,14 +15,24 @@ pub(crate) struct Debtor {
     home: Account,
     /// A payment of its first invoice, which is confirmed only after the upgrade.
     pending: Value,
+    /// Set if the release before keeps books. A credit then pays open invoices at once, so the credits come after the first
+    /// invoice is paid, and this other tenant has the open invoice and the pending payment.
+    other: Option<Account>,
     steps: u64,
 }
 
 impl Debtor {
-    pub(crate) async fn new(cluster: &Cluster) -> Result<Self> {
+    pub(crate) async fn new(cluster: &Cluster, protocol_version: u16) -> Result<Self> {
         let (home, invoice) = debtor(cluster, "debtor", INVOICE_MINOR).await?;
-        let pending = begin(cluster, &home, order_for(&invoice, INVOICE_MINOR)).await?;
-        let debtor = Self { home, pending, steps: 0 };
+        let mut pending = begin(cluster, &home, order_for(&invoice, INVOICE_MINOR)).await?;
+        let mut other = None;
+        if protocol_version >= ProtocolRange::BOOKS {
+            deliver(cluster, 0, &event(&pending, "confirmed")).await?.ok(200)?;
+            let (late, invoice) = debtor(cluster, "late", INVOICE_MINOR).await?;
+            pending = begin(cluster, &late, order_for(&invoice, INVOICE_MINOR)).await?;
+            other = Some(late);
+        }
+        let debtor = Self { home, pending, other, steps: 0 };
         debtor.add_credits(cluster, 0).await?;
         Ok(debtor)
     }
@@ -41,12 +52,16 @@ impl Debtor {
     /// Checks the books after the upgrade, and confirms the payment of the release before.
     pub(crate) async fn owes_what_it_owed(&self, cluster: &Cluster) -> Result<()> {
         let money = async || {
-            let account = get(cluster, &self.home, "/v1/account").await?;
-            anyhow::Ok(json!([
-                account["open_minor"],
-                account["overdue_minor"],
-                account["prepaid_minor"]
-            ]))
+            let mut sums = [0; 3];
+            for tenant in self.tenants() {
+                let account = get(cluster, tenant, "/v1/account").await?;
+                for (sum, name) in
+                    sums.iter_mut().zip(["open_minor", "overdue_minor", "prepaid_minor"])
+                {
+                    *sum += account[name].as_u64().context(name)?;
+                }
+            }
+            anyhow::Ok(json!(sums))
         };
         same(
             "the books",
@@ -55,16 +70,22 @@ impl Debtor {
         )?;
         self.is_shown_everywhere(cluster, "open").await?;
 
-        let payments = get(cluster, &self.home, "/v1/payments").await?;
-        for payment in payments["data"].as_array().context("no payments")? {
-            let receipt = deliver(cluster, 1, &event(payment, "confirmed")).await?.ok(200)?;
-            ensure!(
-                receipt["applied"] == (payment["id"] == self.pending["id"]),
-                "{receipt}: {payment}"
-            );
+        for tenant in self.tenants() {
+            let payments = get(cluster, tenant, "/v1/payments").await?;
+            for payment in payments["data"].as_array().context("no payments")? {
+                let receipt = deliver(cluster, 1, &event(payment, "confirmed")).await?.ok(200)?;
+                ensure!(
+                    receipt["applied"] == (payment["id"] == self.pending["id"]),
+                    "{receipt}: {payment}"
+                );
+            }
         }
         same("the books after the payment", money().await?, json!([0, 0, 200]))?;
         self.is_shown_everywhere(cluster, "paid").await
+    }
+
+    fn tenants(&self) -> Vec<&Account> {
+        self.other.iter().chain([&self.home]).collect()
     }
 
     /// 100 of the operator, and 200 that are paid for.
@@ -78,16 +99,22 @@ impl Debtor {
 
     async fn is_shown_everywhere(&self, cluster: &Cluster, first_status: &str) -> Result<()> {
         let mut wanted = vec![json!([first_status, 0, INVOICE_MINOR])];
+        if self.other.is_some() {
+            wanted.push(json!(["paid", 0, INVOICE_MINOR]));
+        }
         wanted.extend((0..self.steps).map(|_| json!(["paid", 300, 400])));
         let row =
             |it: &Value| json!([it["status"], it["credit_minor"], it["total"]["amount_minor"]]);
         for node in 0..cluster.len() {
-            let key = &self.home.key;
-            let listed =
-                call(cluster, node, key, "GET", "/v1/invoices?order=asc", None).await?.ok(200)?;
-            let rows: Vec<_> =
-                listed["data"].as_array().context("no invoices")?.iter().map(row).collect();
+            let mut rows = Vec::new();
+            for Account { key, .. } in self.tenants() {
+                let listed = call(cluster, node, key, "GET", "/v1/invoices?order=asc", None)
+                    .await?
+                    .ok(200)?;
+                rows.extend(listed["data"].as_array().context("no invoices")?.iter().map(row));
+            }
             same("the invoices", &rows, &wanted)?;
+            let key = &self.home.key;
             let credits = call(cluster, node, key, "GET", "/v1/credits", None).await?.ok(200)?;
             same("the balance", &credits["balance_minor"], &json!(300))?;
         }

@@ -11,7 +11,6 @@ use pages::{crawls, extract};
 use protocol::features::Feature;
 use protocol::jobs::{Command, Job, JobType, Priority, Status, TASK_ATTEMPTS_MAX};
 use protocol::peer::Filter;
-use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Reply, TenantId};
 use serde_json::{Value, json};
 use web::app::{App, CommittedWrite};
@@ -183,7 +182,6 @@ async fn list(
     caller: Caller<JOBS_READ>,
     Query(JobsQuery(status, wanted)): Query<JobsQuery>,
 ) -> Answer {
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
     let mut all = Vec::new();
     let range =
         JobRange { tenant: caller.tenant, after: None, limit: LISTED_MAX, ascending: false };

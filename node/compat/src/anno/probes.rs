@@ -70,7 +70,9 @@ const COUNTERS: [Counter; 5] = [
 ];
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(status), Guards::OPEN).with(handler!(metrics), Guards::OPEN)
+    Operations::new()
+        .with(handler!(status), Guards::OPEN.at_every_version())
+        .with(handler!(metrics), Guards::OPEN.at_every_version())
 }
 
 /// How is this node, for clients of Anno

@@ -47,7 +47,7 @@ pub(super) fn operations() -> Operations {
 #[utoipa::path(get, path = "/apfa/admin/knowledge-base/stats", tag = "facades", operation_id = "apfa_knowledge_stats",
     responses((status = 200, description = "Numbers of documents, passages and vectors", body = Value)))]
 async fn statistics(app: App, caller: Caller<DOCUMENTS_READ>) -> Result<Json<Value>, Problem> {
-    let all = indexes::status(&app, &caller.viewpoint(&app).await?).await?;
+    let all = indexes::status(&app, &caller.viewpoint()).await?;
     let text = all.first().cloned().unwrap_or_default();
     let vector = all.iter().find(|index| index.kind == "vector");
     Ok(Json(json!({

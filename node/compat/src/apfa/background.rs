@@ -85,7 +85,7 @@ pub(super) async fn start(
     let compute = async |grant| {
         let tenant = caller.tenant;
         let place = app.streams.enter(caller.tenant)?;
-        let user = caller.viewpoint(&app).await?.user_id();
+        let user = caller.viewpoint().user_id();
         let id = reply_key(&app, &caller, "advice", body.digests)?
             .unwrap_or_else(|| RecordKey::of_id(clock::new_id()));
         let (admitted, draft) = body.value.0.retrieve(&app, &caller, grant, body.digests).await?;
@@ -163,7 +163,7 @@ pub(super) async fn find(
 ) -> Result<AdviceRequest, Problem> {
     let (request, _) =
         app.find::<AdviceRequest>(caller.tenant, id).await?.ok_or_else(Problem::not_found)?;
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let is_seen = viewpoint.reaches(request.user.as_ref())
         && viewpoint.sees_all(app, &request.quoted).await?;
     if is_seen { Ok(request) } else { Err(Problem::not_found()) }

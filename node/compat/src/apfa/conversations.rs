@@ -68,7 +68,7 @@ async fn list(
     caller: Caller<DOCUMENTS_READ>,
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let threads = Thread::list(&app, &viewpoint, offset..offset + limit).await?;
     Ok(axum::Json(threads.iter().map(summary).collect()))
 }
@@ -126,7 +126,7 @@ async fn get(
     path: Keyed,
     Query(Window { offset, limit }): Query<Window>,
 ) -> Result<axum::Json<Value>, Problem> {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let thread = Thread::named(&app, &viewpoint, &key(path)?).await?;
     let mut messages = Vec::new();
     for (number, turn) in thread.turns.iter().enumerate() {
@@ -181,7 +181,7 @@ async fn retitle(
     let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
     let written = Thread::retitle(&app, &caller, &name, &body.value.0, &write).await?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let mut thread = Thread::named(&app, &viewpoint, &name).await?;
     if !caller.scopes().has(protocol::keys::Scope::DocumentsRead) {
         thread.turns.clear();
@@ -223,7 +223,7 @@ async fn feedback(
     let write = caller.idempotent_write(body.digests);
     let Segments((name, answer)) = path?;
     let id = answer.to_string();
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let thread = Thread::named(&app, &viewpoint, &name).await?;
     if !thread.turns.iter().any(|turn| turn.id.as_ref() == Some(&id)) {
         return Err(Problem::not_found());

@@ -41,9 +41,9 @@ const REFUSED: [(&str, &[&str]); 5] = [
 
 pub(super) fn operations() -> Operations {
     let mut routes = Operations::new()
-        .with(handler!(health), Guards::OPEN)
-        .with(handler!(agents), Guards::OPEN)
-        .with(handler!(metrics), Guards::OPEN);
+        .with(handler!(health), Guards::OPEN.at_every_version())
+        .with(handler!(agents), Guards::OPEN.at_every_version())
+        .with(handler!(metrics), Guards::OPEN.at_every_version());
     for (reason, paths) in REFUSED {
         for path in paths {
             // The frontend repeats a request after a 5xx, and a 404 cannot have a reason.

@@ -102,7 +102,7 @@ impl Dialogue {
         let compute = async |grant| {
             // The search would tell this too, but only after it has charged an answer.
             if let Some(name) = collection {
-                models::check_collection(&app, &caller.viewpoint(&app).await?, name).await?;
+                models::check_collection(&app, &caller.viewpoint(), name).await?;
             }
             let earlier = self.earlier_turns();
             let (written, draft) =

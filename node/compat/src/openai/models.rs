@@ -64,7 +64,7 @@ pub(super) async fn get(
     if !names(&app, &caller)?.iter().any(|name| name == wanted) {
         let may_read = caller.scopes().has(Scope::DocumentsRead);
         let name = collection(&id)?.filter(|_| may_read).ok_or_else(Problem::not_found)?;
-        check_collection(&app, &caller.viewpoint(&app).await?, name).await?;
+        check_collection(&app, &caller.viewpoint(), name).await?;
     }
     Ok(Json(OpenAiModel::named(id)))
 }

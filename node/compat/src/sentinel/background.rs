@@ -197,8 +197,8 @@ async fn status(
         .as_ref()
         .filter(|_| job.status == Status::Failed)
         .map(ToString::to_string);
-    let has_results = job.status.is_terminal()
-        && copies::may_read(&app, &caller.viewpoint(&app).await?, id).await?;
+    let has_results =
+        job.status.is_terminal() && copies::may_read(&app, &caller.viewpoint(), id).await?;
     let status = status_name(job.status);
     let body = api::uploads::AsyncScanStatus {
         job_id,

@@ -54,10 +54,10 @@ static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 pub(super) fn operations() -> Operations {
     LazyLock::force(&STARTED);
     Operations::new()
-        .with(handler!(root), Guards::OPEN)
-        .with(handler!(health), Guards::OPEN)
-        .with(handler!(config), Guards::OPEN)
-        .with(handler!(metrics), Guards::OPEN)
+        .with(handler!(root), Guards::OPEN.at_every_version())
+        .with(handler!(health), Guards::OPEN.at_every_version())
+        .with(handler!(config), Guards::OPEN.at_every_version())
+        .with(handler!(metrics), Guards::OPEN.at_every_version())
 }
 
 /// The name of the service, for clients of `SentinelDF`

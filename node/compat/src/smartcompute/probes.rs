@@ -31,7 +31,9 @@ const LABELS: &[Alias] = &[
 ];
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(health), Guards::OPEN).with(handler!(metrics), Guards::OPEN)
+    Operations::new()
+        .with(handler!(health), Guards::OPEN.at_every_version())
+        .with(handler!(metrics), Guards::OPEN.at_every_version())
 }
 
 /// How is this node, for clients of `SmartCompute`

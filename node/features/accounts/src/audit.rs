@@ -165,7 +165,6 @@ async fn found(
     consistency: Consistency,
 ) -> Result<Fetched<FilteredPage>, Problem> {
     if wanted.tenant != TenantId::CLUSTER {
-        app.check_protocol(ProtocolRange::LIST_FILTERS)?;
         return app.fetch_with(reads::find_audit(wanted, filter.clone()), consistency).await;
     }
     of_cluster(app, |audit, _| audit.find(&wanted, filter)).await

@@ -11,7 +11,6 @@ use protocol::keys::{
 use protocol::people::{KeyMaker, Member, User};
 use protocol::plans::LIMITS;
 use protocol::records::RecordId;
-use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Refusal, Reply, TenantId, Time};
 use web::app::App;
 use web::auth::{ANY, Caller, KEYS_READ, KEYS_WRITE};
@@ -227,12 +226,6 @@ async fn make(
     app.check_protocol(scopes.protocol())?;
     let ip_allow = ip_allow.or_else(|| own_addresses(caller).cloned()).unwrap_or_default();
     check_within(caller, &ip_allow)?;
-    if !ip_allow.is_empty() {
-        app.check_protocol(ProtocolRange::PEOPLE)?;
-    }
-    if overrides.budget.is_some() {
-        app.check_protocol(ProtocolRange::BILLING)?;
-    }
     let api_key = ApiKey::new(caller.tenant, rand::random::<[u8; RANDOM_BYTES]>());
     let digest = app.digest("key", &[api_key.text().as_bytes()])?;
     let prefix = api_key.prefix();
@@ -444,13 +437,6 @@ async fn keys_with_use(
     limit: u32,
     consistency: Consistency,
 ) -> Result<Fetched<Vec<UsedKey>>, Problem> {
-    let knows_uses = app.map()?.protocol_version >= ProtocolRange::CALLERS;
-    if !knows_uses {
-        let fetched = app.fetch_with(reads::keys(tenant, after, limit), consistency).await?;
-        let unused = |key| UsedKey { key, used_at: None, maker: None };
-        return Ok(fetched.map(|keys| keys.into_iter().map(unused).collect()));
-    }
-
     let fetched = app.fetch_with(reads::keys_with_use(tenant, after, limit), consistency).await?;
     let makers = makers::all(app, tenant, consistency).await?;
     let used = |(key, used_at): (Key, _)| UsedKey {

@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use protocol::limits::{Command, Policies, Policy, Scope};
 use protocol::peer::{LimitState, LimitsView};
-use protocol::versions::ProtocolRange;
 use protocol::{Reply, Time};
 use web::app::{App, refused, unanswered};
 use web::auth::{self, ANY, Caller, RequestHead};
@@ -96,9 +95,6 @@ async fn check(app: App, caller: Caller<ANY>, head: RequestHead, body: Json<Chec
     let Check { units, policy } = body.value;
     let Some(key) = caller.key().cloned() else { return Err(no_key()) };
     possible(&key, units, policy)?;
-    if policy == Some(Policy::UserRate) {
-        app.check_protocol(ProtocolRange::PEOPLE)?;
-    }
     if caller.idempotency_key.get().is_none() && policy.is_none() {
         return warm(&app, key, units, &head).await;
     }
@@ -262,10 +258,7 @@ fn rule(state: &LimitState, takes: u64, at: Time) -> api::limits::Rule {
 /// The tenant's maximum of queued documents, and how many are queued.
 async fn backlog(app: &App, caller: &Caller<ANY>) -> Result<Option<(u64, u64)>, Problem> {
     let most = caller.key().and_then(|key| key.tenant.limits().max_backlog);
-    let Some(most) = most.filter(|_| app.check_protocol(ProtocolRange::JOB_LIFECYCLE).is_ok())
-    else {
-        return Ok(None);
-    };
+    let Some(most) = most else { return Ok(None) };
     let queue = app.fetch(reads::queue(caller.tenant)).await?.value;
     Ok(Some((most, queue.documents)))
 }

@@ -5,7 +5,6 @@ use api::keys::Deleted;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use protocol::operators::{Command, NewOperatorKey, OperatorKey, Right, Rights};
-use protocol::versions::ProtocolRange;
 use protocol::{KeyId, Name, Reply, Time, keys, nodes};
 use web::app::{App, unanswered};
 use web::auth::Operator;
@@ -51,12 +50,8 @@ impl FromShape for Create {
     operation_id = "operator_keys_create",
     responses((status = 201, description = "The key, shown once", body = api::operators::NewOperatorKey)))]
 async fn create(app: App, operator: Operator, body: Json<Create>) -> HttpResult {
-    app.check_protocol(ProtocolRange::CALLERS)?;
     let write = operator.idempotent_write(body.digests);
     let Create { name, rights, expires_at } = body.value;
-    if !rights.has(Right::Read) {
-        app.check_protocol(ProtocolRange::ADMISSION)?;
-    }
     let api_key = keys::admin_key(rand::random());
     let digest = app.digest("operator", &[api_key.as_bytes()])?;
     let prefix = keys::admin_prefix(&api_key);
@@ -110,7 +105,6 @@ async fn revoke(
 ) -> HttpResult {
     let write = operator.idempotent_write(BodyDigests::of_nothing());
     let Segments((id,)) = path?;
-    app.check_protocol(ProtocolRange::CALLERS)?;
     let command = nodes::Command::Operator(Command::Revoke(id));
     let written = app.propose_meta(command, &write, None, StatusCode::OK).await;
     // Also after a refusal or a repeated request: the first one may not have been acknowledged.

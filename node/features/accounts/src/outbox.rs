@@ -6,7 +6,6 @@ use axum::http::StatusCode;
 use protocol::features::Feature;
 use protocol::id::MessageId;
 use protocol::outbox::{self, Delivery, WebhookId};
-use protocol::versions::ProtocolRange;
 use protocol::{Reply, TenantId};
 use serde::Serialize;
 use web::app::{App, CommittedWrite};
@@ -85,7 +84,6 @@ pub(super) async fn list_messages<T: From<Delivery> + Serialize>(
     (route, state): (&str, outbox::State),
     Read { query: page, consistency }: Read<Page>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::OUTBOX)?;
     let cursors = app.cursors()?;
     let scope = tenant.to_string();
     let limit = page.limit.min(PAGE_MAX);
@@ -107,7 +105,6 @@ pub(super) async fn retry_message(
     id: MessageId,
     write: &IdempotentWrite,
 ) -> Result<(CommittedWrite, Delivery), Problem> {
-    app.check_protocol(ProtocolRange::OUTBOX)?;
     let command = protocol::Command::Outbox(tenant, outbox::Command::Retry(id));
     let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
     let Reply::Delivery(delivery) = written.reply.clone() else {

@@ -3,11 +3,8 @@
 use api::List;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use protocol::limits::Policy;
 use protocol::operators::Right;
 use protocol::plans::{LIMITS, Limits, Plan};
-use protocol::prices::Pricing;
-use protocol::versions::ProtocolRange;
 use protocol::{Name, Reply, nodes};
 use web::app::App;
 use web::auth::Operator;
@@ -75,9 +72,8 @@ async fn put(
     let Segments((name,)) = path?;
     let plan = Box::new(body.value.named(name));
     check_limits(&app, &plan.limits)?;
-    if plan.pricing != Pricing::default() {
-        let needed = plan.pricing.prices.keys().map(|meter| meter.protocol()).max();
-        app.check_protocol(needed.unwrap_or(ProtocolRange::BILLING))?;
+    for meter in plan.pricing.prices.keys() {
+        app.check_protocol(meter.protocol())?;
     }
     let now = async {
         app.sync_map().await?;
@@ -120,9 +116,8 @@ pub(crate) fn check_limits(app: &App, limits: &Limits) -> Result<(), Problem> {
 /// The protocol version that brought the newest of the limits that are set.
 fn needed_protocol(limits: &Limits) -> Option<u16> {
     let mut limits = *limits;
-    let is_of_people = limits.shadow.has(Policy::UserRate) || !limits.disabled_features.is_empty();
     let set = LIMITS.iter().filter(|limit| (limit.in_limits)(&mut limits).is_some());
-    set.map(|limit| limit.since).chain(is_of_people.then_some(ProtocolRange::PEOPLE)).max()
+    set.map(|limit| limit.since).max()
 }
 
 /// The features that a plan closes, as the API shows them.
@@ -132,20 +127,16 @@ pub(crate) fn disabled_features(plan: &Plan) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use protocol::features::Feature;
+    use protocol::versions::ProtocolRange;
 
     use super::*;
 
     #[test]
     fn the_limits_of_people_wait_for_their_protocol_version() {
         let earlier = Limits { max_stored_bytes: Some(1), ..Limits::default() };
-        let limits = [
-            Limits { user_rate: Some(0), ..earlier },
-            Limits { user_burst: Some(1), ..earlier },
-            Limits { shadow: [Policy::UserRate].into_iter().collect(), ..earlier },
-            Limits { disabled_features: [Feature::Jobs].into_iter().collect(), ..earlier },
-        ];
-        assert_eq!(limits.each_ref().map(needed_protocol), [Some(ProtocolRange::PEOPLE); 4]);
+        let limits =
+            [Limits { user_rate: Some(0), ..earlier }, Limits { user_burst: Some(1), ..earlier }];
+        assert_eq!(limits.each_ref().map(needed_protocol), [Some(ProtocolRange::PEOPLE); 2]);
         assert_eq!(needed_protocol(&earlier), Some(ProtocolRange::ADMISSION));
     }
 }

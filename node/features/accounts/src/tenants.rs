@@ -68,7 +68,7 @@ async fn create(app: App, operator: Operator, body: Json<Create>) -> HttpResult 
     let new = NewTenant { name, plan, overrides, domain: domain.clone(), time_zone, region, key };
     // A creation alone invalidates no key cache, and so is acknowledged sooner.
     let ip_allow = ip_allow.filter(|list| !list.is_empty());
-    let command = with_addresses(&app, ip_allow, Command::Create(Box::new(new)))?;
+    let command = with_addresses(ip_allow, Command::Create(Box::new(new)));
     let command = protocol::Command::Tenant(tenant, command);
     let secret = Some(api_key.text());
     let proposal = app.propose(tenant, command, &write, secret, StatusCode::CREATED);
@@ -105,18 +105,9 @@ fn check_overrides(app: &App, overrides: &mut Overrides) -> Result<(), Problem> 
 }
 
 /// Adds a new list of addresses to a command.
-fn with_addresses(
-    app: &App,
-    ip_allow: Option<Addresses>,
-    change: Command,
-) -> Result<Command, Problem> {
-    let Some(ip_allow) = ip_allow else { return Ok(change) };
-    match app.check_protocol(ProtocolRange::PEOPLE) {
-        Ok(()) => Ok(Command::WithAddresses { ip_allow, change: Box::new(change) }),
-        // No tenant has a list before the upgrade, so an empty one changes nothing.
-        Err(_) if ip_allow.is_empty() => Ok(change),
-        Err(problem) => Err(problem),
-    }
+fn with_addresses(ip_allow: Option<Addresses>, change: Command) -> Command {
+    let Some(ip_allow) = ip_allow else { return change };
+    Command::WithAddresses { ip_allow, change: Box::new(change) }
 }
 
 /// A new id. With an Idempotency-Key its random half is derived from the key, so that a repeated request reaches
@@ -176,7 +167,7 @@ async fn update(
     }
     let new_domain = if let Change::Set(domain) = &domain { domain.clone() } else { None };
     let command = Command::Update { name, domain, time_zone, region, model, if_version };
-    let command = protocol::Command::Tenant(tenant, with_addresses(&app, ip_allow, command)?);
+    let command = protocol::Command::Tenant(tenant, with_addresses(ip_allow, command));
     let proposal = app.propose(tenant, command, &write, None, StatusCode::OK);
     match domains::assign(&app, tenant, new_domain.as_ref(), &write, proposal).await {
         // A missing tenant is reported before the domain of another.
@@ -292,7 +283,7 @@ async fn delete(app: App, operator: Operator, path: Named, conditions: Condition
     let command = bound(&app, &path, &conditions, Command::Delete).await?;
     let is_stored = version(&app, &path).await?.is_some();
     let Segments((tenant,)) = path?;
-    if is_stored && app.check_protocol(ProtocolRange::PROTECTION).is_ok() {
+    if is_stored {
         announce_deletion(&app, tenant).await?;
     }
     let command = protocol::Command::Tenant(tenant, command);
@@ -348,7 +339,6 @@ async fn bound(
     change: Command,
 ) -> Result<Command, Problem> {
     let Some(version) = conditions.bind(version(app, path)).await? else { return Ok(change) };
-    app.check_protocol(ProtocolRange::CONDITIONAL_UPDATES)?;
     Ok(Command::Bound { version, change: Box::new(change) })
 }
 

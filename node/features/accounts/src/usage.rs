@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use protocol::billing::{self, Report};
 use protocol::time::Month;
 use protocol::usage::{By, DaysQuery};
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::HttpResult;
@@ -31,11 +30,9 @@ async fn usage(
 ) -> HttpResult {
     let fetched = app.fetch_with(reads::usage(caller.tenant, period), consistency).await?;
     let mut meters = BTreeMap::new();
-    if app.check_protocol(ProtocolRange::BILLING).is_ok() {
-        let figures = reads::billing(caller.tenant, billing::Query::Figures(period));
-        if let Report::Figures(figures) = app.fetch_with(figures, consistency).await?.value {
-            meters = api::billing::meters(&figures.meters);
-        }
+    let figures = reads::billing(caller.tenant, billing::Query::Figures(period));
+    if let Report::Figures(figures) = app.fetch_with(figures, consistency).await?.value {
+        meters = api::billing::meters(&figures.meters);
     }
     Ok(fetched.render(|report, _| api::usage::Usage {
         meters,
@@ -71,7 +68,6 @@ async fn days(
     caller: Caller<USAGE_READ>,
     Query(Read { query: Days { month, by }, consistency }): Query<Read<Days>>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::USAGE_BY_DAY)?;
     let query = DaysQuery { tenant: caller.tenant, month, by };
     let fetched = app.fetch_with(reads::usage_days(query), consistency).await?;
     Ok(fetched.render(|report, _| api::usage::UsageDays::of(&report, by)))

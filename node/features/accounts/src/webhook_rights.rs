@@ -10,8 +10,7 @@ use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
 
 /// 403 for a caller who may not get these events.
-pub(crate) async fn check_events(
-    app: &App,
+pub(crate) fn check_events(
     caller: &Caller<JOBS_WRITE>,
     events: &[RecordKey],
 ) -> Result<(), Problem> {
@@ -28,7 +27,7 @@ pub(crate) async fn check_events(
     }
     if events.iter().any(|event| EVENT_TYPES.contains(&event.as_str())) {
         // A webhook also gets the events of restricted documents.
-        caller.viewpoint(app).await?.check_unlimited()?;
+        caller.viewpoint().check_unlimited()?;
     }
     Ok(())
 }
@@ -40,7 +39,7 @@ pub(crate) async fn check_control(
     id: WebhookId,
 ) -> Result<(), Problem> {
     match app.find::<Webhook>(caller.tenant, Webhook::key_of(id)).await? {
-        Some((webhook, _)) => check_events(app, caller, &webhook.events).await,
+        Some((webhook, _)) => check_events(caller, &webhook.events),
         None => Ok(()),
     }
 }

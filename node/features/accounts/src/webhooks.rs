@@ -15,7 +15,6 @@ use protocol::id::MessageId;
 use protocol::outbox::State::History;
 use protocol::outbox::{Delivery, WebhookId};
 use protocol::records::{Check, Collection, RecordId, RecordKey, Write};
-use protocol::versions::ProtocolRange;
 use protocol::webhooks::{EVENTS, PreviousSecret, Webhook};
 use serde::{Deserialize, Serialize};
 use web::app::App;
@@ -158,7 +157,7 @@ async fn create(app: App, caller: Caller<JOBS_WRITE>, body: Json<Create>) -> Htt
         owner: caller.person(&app).await?,
     };
     app.check_protocol(unnumbered.protocol())?;
-    check_events(&app, &caller, &unnumbered.events).await?;
+    check_events(&caller, &unnumbered.events)?;
     let decide = || async {
         let (LastId(last), version) =
             app.find(caller.tenant, LastId::default().key()).await?.unwrap_or_default();
@@ -278,8 +277,6 @@ async fn rotate(
 ) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
     let record = controlled(&app, &caller, path).await?;
-    // An owner of an earlier release would sign with the new secret alone.
-    app.check_protocol(ProtocolRange::ADMISSION)?;
     let overlap_s = body.value.overlap_s;
     let new = NewSecret::new(&app, caller.tenant, body.value.key)?;
     let decide = || async {
@@ -365,7 +362,7 @@ async fn send_again(
     let tenant = caller.tenant;
     let found = app.find::<Webhook>(tenant, Webhook::key_of(WebhookId::of_message(id))).await?;
     let (webhook, _) = found.ok_or_else(Problem::not_found)?;
-    check_events(app, caller, &webhook.events).await?;
+    check_events(caller, &webhook.events)?;
     if webhook.paused.is_some() {
         return Err(Problem::new(Code::Conflict).detail("the webhook is paused"));
     }

@@ -180,7 +180,7 @@ impl Analyze {
                 tuning: None,
             };
             transaction.writes.push(Write::put(&stored).map_err(internal)?);
-            transaction.writes.extend(app.metered(Meter::Analyses));
+            transaction.writes.push(Write::Meter(Meter::Analyses, 1));
             Ok((transaction, stored.analysis))
         };
         let (written, analysis) =
@@ -232,7 +232,7 @@ impl Optimize {
         };
         let decide = || async {
             let mut writes = vec![Write::put(&stored).map_err(internal)?];
-            writes.extend(app.metered(Meter::Analyses));
+            writes.push(Write::Meter(Meter::Analyses, 1));
             Ok((Transaction { writes, ..Transaction::default() }, ()))
         };
         let (written, ()) =

@@ -11,7 +11,6 @@ use axum::response::IntoResponse as _;
 use base::shares::{Permit, Pool};
 use futures::{TryStreamExt as _, stream};
 use protocol::operators::Right;
-use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use raft::background::compute;
 use tracing::warn;
@@ -92,9 +91,9 @@ async fn questions(
     caller: Caller<JOBS_READ>,
     Query(WithFlag(wanted, flag)): Query<WithFlag>,
 ) -> HttpResult {
-    caller.viewpoint(&app).await?.check_unlimited()?;
-    let table = tables::questions(app.clone(), caller.tenant, wanted.times, flag);
-    for_tenant(&app, &caller, table, wanted.format).await
+    caller.viewpoint().check_unlimited()?;
+    let table = tables::questions(app, caller.tenant, wanted.times, flag);
+    for_tenant(&caller, table, wanted.format).await
 }
 
 /// The usage by day, meter and API key, with its price
@@ -108,10 +107,9 @@ async fn usage(
     caller: Caller<USAGE_READ>,
     Query(wanted): Query<TableQuery>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
     let selection = Selection::read(&app, caller.tenant, &wanted.times).await?;
-    let table = tables::usage(app.clone(), caller.tenant, selection);
-    for_tenant(&app, &caller, table, wanted.format).await
+    let table = tables::usage(app, caller.tenant, selection);
+    for_tenant(&caller, table, wanted.format).await
 }
 
 /// The audit records as a table
@@ -125,8 +123,8 @@ async fn audit(
     caller: Caller<AUDIT_READ>,
     Query(wanted): Query<TableQuery>,
 ) -> HttpResult {
-    let table = tables::audit(app.clone(), caller.tenant, wanted.times);
-    for_tenant(&app, &caller, table, wanted.format).await
+    let table = tables::audit(app, caller.tenant, wanted.times);
+    for_tenant(&caller, table, wanted.format).await
 }
 
 /// The jobs as a table
@@ -136,8 +134,8 @@ async fn audit(
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
             (String = "text/csv")))))]
 async fn jobs(app: App, caller: Caller<JOBS_READ>, Query(wanted): Query<TableQuery>) -> HttpResult {
-    let table = tables::jobs(app.clone(), caller.tenant, wanted.times);
-    for_tenant(&app, &caller, table, wanted.format).await
+    let table = tables::jobs(app, caller.tenant, wanted.times);
+    for_tenant(&caller, table, wanted.format).await
 }
 
 /// Calls, latency and errors of each version of a model, by day
@@ -147,18 +145,11 @@ async fn jobs(app: App, caller: Caller<JOBS_READ>, Query(wanted): Query<TableQue
         content((Binary = "application/vnd.apache.parquet"), (String = "application/x-ndjson"),
             (String = "text/csv")))))]
 async fn models(app: App, _: Operator, Query(wanted): Query<TableQuery>) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
     respond(TenantId::CLUSTER, tables::models(app, wanted.times), wanted.format).await
 }
 
 /// An export has an audit record, because it hands out much at once.
-async fn for_tenant<const S: u8>(
-    app: &App,
-    caller: &Caller<S>,
-    table: Table,
-    format: Format,
-) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
+async fn for_tenant<const S: u8>(caller: &Caller<S>, table: Table, format: Format) -> HttpResult {
     let mut response = respond(caller.tenant, table, format).await?;
     response.extensions_mut().insert(NotInLog);
     Ok(response)

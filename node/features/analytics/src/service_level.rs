@@ -4,7 +4,6 @@ use api::service_level::{ServiceDay, ServiceLevel};
 use protocol::measures::{self, Measure};
 use protocol::time::{Month, date};
 use protocol::usage::Period;
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, USAGE_READ};
 use web::error::HttpResult;
@@ -48,7 +47,6 @@ async fn get(
     caller: Caller<USAGE_READ>,
     Query(Months(period, (first, last))): Query<Months>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
     // A year has fewer days than a page has rows.
     let query =
         measures::Query { days: first.days().start as u32..last.days().end as u32, after: None };

@@ -9,7 +9,6 @@ use base::clock;
 pub use protocol::billing::payments::{Order, Payment};
 use protocol::billing::{self, terms};
 use protocol::records::{self, Collection, RecordKey};
-use protocol::versions::ProtocolRange;
 use protocol::{Name, TenantId};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, KEYS_WRITE, USAGE_READ};
@@ -126,7 +125,6 @@ pub async fn place(
 ) -> Result<(CommittedWrite, Payment), Problem> {
     let tenant = caller.tenant;
     Provider::on(app)?;
-    app.check_protocol(ProtocolRange::BILLING)?;
     let decide = || async {
         let statement = booking::statement_if_kept(app, tenant).await?;
         check(app, tenant, &order).await?;

@@ -18,7 +18,6 @@ pub(crate) type NamedTenant = Result<Segments<(TenantId,)>, Problem>;
 /// The answer of the owner to a query.
 #[boxed]
 pub async fn report(app: &App, tenant: TenantId, query: Query) -> Result<Report, Problem> {
-    app.check_protocol(ProtocolRange::BILLING)?;
     Ok(app.fetch(reads::billing(tenant, query)).await?.value)
 }
 
@@ -100,7 +99,6 @@ pub(crate) async fn create(
     command: Command,
     write: &IdempotentWrite,
 ) -> Result<CommittedWrite, Problem> {
-    app.check_protocol(ProtocolRange::BILLING)?;
     let command = protocol::Command::Billing(tenant, command);
     let written =
         app.propose(tenant, command, write, None, StatusCode::CREATED).await?.written()?;

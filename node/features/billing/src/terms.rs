@@ -22,7 +22,7 @@ const PATH: &str = "/v1/books/terms";
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(get), Guards::operator(Right::Monitor))
-        .with(handler!(update), Guards::operator(Right::Tenants))
+        .with(handler!(update), Guards::operator(Right::Tenants).since(ProtocolRange::BOOKS))
 }
 
 /// The fields of a seller or a buyer that a request sets. An empty one is cleared.
@@ -165,7 +165,6 @@ async fn get(app: App, _: Operator) -> Result<axum::Json<BillingTerms>, Problem>
         (status = 409, response = ProblemResponse)))]
 async fn update(app: App, operator: Operator, body: Json<Update>) -> HttpResult {
     let write = operator.idempotent_write(body.digests);
-    app.check_protocol(ProtocolRange::BOOKS)?;
     let old = newest(&app).await?;
     body.value.check(&app, &old).await?;
     let command = nodes::Command::SetTerms(Box::new(body.value.over(old)));

@@ -86,7 +86,7 @@ struct SpaceLoad {
 }
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(autoscale), Guards::OPEN)
+    Operations::new().with(handler!(autoscale), Guards::OPEN.at_every_version())
 }
 
 /// How many nodes does this load need

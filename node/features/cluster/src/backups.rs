@@ -7,7 +7,6 @@ use axum::response::IntoResponse;
 use backup::{BackupError, BackupStatus, Manifest, Part, began_ms};
 use protocol::nodes::Command;
 use protocol::operators::Right;
-use protocol::versions::ProtocolRange;
 use protocol::{BackupId, Time};
 use web::app::App;
 use web::auth::Operator;
@@ -19,9 +18,9 @@ use web::query::Segments;
 
 pub fn operations() -> Operations {
     Operations::new()
-        .with(handler!(begin), Guards::operator(Right::Cluster))
-        .with(handler!(list), Guards::operator(Right::Monitor))
-        .with(handler!(one), Guards::operator(Right::Monitor))
+        .with(handler!(begin), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(list), Guards::operator(Right::Monitor).at_every_version())
+        .with(handler!(one), Guards::operator(Right::Monitor).at_every_version())
         .with(handler!(resume), Guards::operator(Right::Cluster))
 }
 
@@ -98,7 +97,6 @@ async fn one(app: App, _: Operator, path: Result<Segments<(BackupId,)>, Problem>
     responses((status = 200, description = "The cluster is not held, or not any more",
         body = Resumed)))]
 async fn resume(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
-    app.check_protocol(ProtocolRange::ADMISSION)?;
     let write = operator.idempotent_write(body.digests);
     let written = app.propose_meta(Command::Resume, &write, None, StatusCode::OK).await?;
     Ok(written.respond(StatusCode::OK, &Resumed { resumed: true }))

@@ -29,11 +29,14 @@ const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
-        .with(handler!(cluster), Guards::operator(Right::Monitor).without_majority())
-        .with(handler!(init), Guards::OPEN)
-        .with(handler!(issue_token), Guards::operator(Right::Cluster))
-        .with(handler!(digest), Guards::operator(Right::Monitor))
-        .with(handler!(mark), Guards::operator(Right::Cluster))
+        .with(
+            handler!(cluster),
+            Guards::operator(Right::Monitor).without_majority().at_every_version(),
+        )
+        .with(handler!(init), Guards::OPEN.at_every_version())
+        .with(handler!(issue_token), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(digest), Guards::operator(Right::Monitor).at_every_version())
+        .with(handler!(mark), Guards::operator(Right::Cluster).at_every_version())
 }
 
 /// The cluster as this node sees it

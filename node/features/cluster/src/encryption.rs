@@ -15,7 +15,6 @@ use protocol::nodes::Command;
 use protocol::operators::Right;
 use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{Collection, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{Digest, NodeId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
@@ -99,11 +98,8 @@ async fn status(app: App, _: Operator) -> Result<axum::Json<Encryption>, Problem
     let nodes = join_all(map.nodes.keys().map(|&node| of_node(&app, node))).await;
     let sum = nodes.iter().filter_map(|node| node.unencrypted_bytes).sum();
     let is_known = sum > 0 || nodes.iter().all(|node| node.unencrypted_bytes.is_some());
-    let mut rotations = Vec::new();
-    if map.protocol_version >= ProtocolRange::PROTECTION {
-        let all = app.all_records::<Rotation>(directory(), None).await?;
-        rotations.extend(all.iter().map(|(rotation, _)| rotation.shown()));
-    }
+    let all = app.all_records::<Rotation>(directory(), None).await?;
+    let rotations = all.iter().map(|(rotation, _)| rotation.shown()).collect();
     let own = of_node(&app, app.system.host.node()).await;
     let root_key = own.root_key.unwrap_or_default();
     Ok(Encryption { root_key, unencrypted_bytes: is_known.then_some(sum), rotations, nodes }.into())
@@ -144,7 +140,6 @@ impl FromShape for Rotate {
     responses((status = 202, description = "Under way; done when its status is completed", body = KeyRotation),
         (status = 404, response = ProblemResponse)))]
 async fn rotate(app: App, operator: Operator, body: Json<Rotate>) -> HttpResult {
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let Rotate(tenant) = body.value;
     if let Some(tenant) = tenant {
         app.fetch(reads::tenant(tenant)).await?;

@@ -12,7 +12,6 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use protocol::events::{Event, KINDS};
 use protocol::operators::Right;
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, TenantId, Time};
 use raft::state_machine::events::Tables;
 use web::app::App;
@@ -82,7 +81,6 @@ async fn list(
     Query(EventsQuery { page, filter }): Query<EventsQuery>,
     head: RequestHead,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::CLUSTER_EVENTS)?;
     let mut response = if prefers(&head.headers, EVENT_STREAM) {
         follow(app, filter, head).await?
     } else {

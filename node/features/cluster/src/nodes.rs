@@ -20,13 +20,13 @@ use web::query::{Keyed, Segments};
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
-        .with(handler!(drain), Guards::operator(Right::Cluster))
-        .with(handler!(undrain), Guards::operator(Right::Cluster))
-        .with(handler!(remove), Guards::operator(Right::Cluster))
-        .with(handler!(restart), Guards::operator(Right::Cluster))
-        .with(handler!(transfer), Guards::operator(Right::Cluster))
-        .with(handler!(plan), Guards::operator(Right::Monitor))
-        .with(handler!(rebalance), Guards::operator(Right::Cluster))
+        .with(handler!(drain), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(undrain), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(remove), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(restart), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(transfer), Guards::operator(Right::Cluster).at_every_version())
+        .with(handler!(plan), Guards::operator(Right::Monitor).at_every_version())
+        .with(handler!(rebalance), Guards::operator(Right::Cluster).at_every_version())
 }
 
 /// Nodes that this node can reach and that are not about to stop.

@@ -173,6 +173,9 @@ impl NodeStatus {
         if self.system.host.space().is_log_waiting() {
             checks.push(check("log", false, "the log waits for disk space"));
         }
+        if self.map().is_some_and(|map| is_about_to_serve(&map)) {
+            checks.push(check("protocol", false, "the new protocol version is not active yet"));
+        }
         checks
     }
 
@@ -266,6 +269,13 @@ impl Status for NodeStatus {
             groups: host.groups().iter().map(group_report).collect(),
         })
     }
+}
+
+/// Whether tenants are still refused although all nodes are upgraded, as just after a start on old data. While an old
+/// node remains, this one must be ready, or a rolling restart would never reach the old node.
+fn is_about_to_serve(map: &ClusterMap) -> bool {
+    map.protocol_version < ProtocolRange::OLDEST_SERVED
+        && map.newer_protocol() >= Some(ProtocolRange::OLDEST_SERVED)
 }
 
 fn group_report(group: &Group) -> GroupReport {

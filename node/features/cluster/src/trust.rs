@@ -5,7 +5,6 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use protocol::operators::Right;
 use protocol::trust::{Authority, Command, Rotation};
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, nodes};
 use raft::network::trust::CertificateAuthority;
 use web::app::App;
@@ -18,7 +17,7 @@ use web::operations::{Guards, Operations, handler};
 pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(rotate), Guards::operator(Right::Cluster))
-        .with(handler!(rotation), Guards::operator(Right::Monitor))
+        .with(handler!(rotation), Guards::operator(Right::Monitor).at_every_version())
 }
 
 /// Give every node a new key and the cluster a new certificate authority
@@ -28,7 +27,6 @@ pub(crate) fn operations() -> Operations {
         body = CertificateRotationBegun),
         (status = 409, response = ProblemResponse)))]
 async fn rotate(app: App, operator: Operator, body: Json<Empty>) -> HttpResult {
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let generated = CertificateAuthority::generate(app.map()?.cluster, base::clock::wall());
     let CertificateAuthority { certificate, key } =
         generated.map_err(|error| Problem::new(Code::Internal).detail(error.to_string()))?;

@@ -244,7 +244,7 @@ impl Ask {
         let began = Instant::now();
         let asked_at = base::clock::now();
         let id = feedback::new_id(app, caller.tenant, asked_at)?;
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let turns = match &conversation {
             Some(name) => conversations::visible(app, &viewpoint, name).await?,
             None => None,

@@ -180,7 +180,7 @@ async fn get(
     conditions: Conditions,
 ) -> HttpResult {
     let Segments((id,)) = path?;
-    read(&app, &caller.viewpoint(&app).await?, id, &parts, consistency, &conditions).await
+    read(&app, &caller.viewpoint(), id, &parts, consistency, &conditions).await
 }
 
 /// The response with one document.

@@ -168,7 +168,6 @@ pub(crate) async fn ask_owner(
     viewpoint: &Viewpoint,
     request: Request,
 ) -> Result<(SearchResponse, Served), Problem> {
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
     let request = match viewpoint.reader() {
         Some(reader) => request.of(reader),
         None => request,

@@ -10,6 +10,7 @@ use base::grant::Grant;
 use protocol::codec;
 use protocol::documents::search::{Encoder, Lookup, Mode, PassageQuery, Scope};
 use protocol::prices::Meter;
+use protocol::records::Write;
 use protocol::versions::ProtocolRange;
 use search::answer::reading::{labelled, probability};
 use serde::Serialize;
@@ -212,7 +213,7 @@ impl Search {
         admitted: Admitted,
         body: BodyDigests,
     ) -> Result<(Charged, Retrieved), Problem> {
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let found = self.run(app, &viewpoint, admitted.grant()).await?;
         if let Some(here) = admitted.charge_here(app, caller).await? {
             return Ok((Charged::Here(here), found));
@@ -230,7 +231,7 @@ impl Search {
         grant: Grant,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Retrieved), Problem> {
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let found = self.run(app, &viewpoint, grant).await?;
         let written = commit(meter, app, caller, body, found.documents()).await?;
         Ok((written, found))
@@ -327,7 +328,8 @@ async fn commit(
     quoted: Quoted,
 ) -> Result<CommittedWrite, Problem> {
     let write = caller.idempotent_write(body);
-    let mut written = app.transact(caller, Vec::new(), app.metered(meter), &write).await?;
+    let mut written =
+        app.transact(caller, Vec::new(), vec![Write::Meter(meter, 1)], &write).await?;
     written.quoted = quoted;
     Ok(written)
 }

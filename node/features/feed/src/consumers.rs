@@ -4,7 +4,6 @@ use api::List;
 use api::records::{DeletedRecord, Resource, Versioned};
 use protocol::TenantId;
 use protocol::records::{Collection, RecordId, RecordKey};
-use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ, JOBS_WRITE};
@@ -85,7 +84,6 @@ async fn put(
     conditions: Conditions,
     body: Json<Put>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
     let write = caller.idempotent_write(body.digests);
     let consumer = Consumer { name: key(path)?, seq: body.value.0 };
     let ends = reads::feed_ends(app.map()?.shard_of(caller.tenant), vec![caller.tenant]);

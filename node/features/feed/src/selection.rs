@@ -12,7 +12,6 @@ use protocol::keys::Scope;
 use protocol::outbox::Event;
 use protocol::people::Reader;
 use protocol::records::{Collection as _, RecordId};
-use protocol::versions::ProtocolRange;
 use protocol::webhooks::{
     INVOICE_CREATED, INVOICE_PAID, PAYMENT_CONFIRMED, USAGE_THRESHOLD, scope_of_account_event,
 };
@@ -60,13 +59,12 @@ pub(crate) async fn read(
     query: Query,
     consistency: Consistency,
 ) -> Result<Fetched<Visible>, Problem> {
-    app.check_protocol(ProtocolRange::FEED)?;
     let position = Some(query.after).filter(|&after| query.ascending && after > 0);
     let mut fetched = app.fetch_with(reads::feed(caller.tenant, query), consistency).await?;
     if let Some(after) = position {
         check_kept(after, fetched.value.dropped)?;
     }
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let mut documents = Documents { app, viewpoint: &viewpoint, seen: BTreeMap::new() };
     let mut events = Vec::new();
     for (seq, entry) in std::mem::take(&mut fetched.value.entries) {

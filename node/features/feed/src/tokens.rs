@@ -15,7 +15,7 @@ const TTL_S_DEFAULT: u64 = 86_400;
 const TTL_S_MAX: u64 = 30 * 86_400;
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(create), Guards::WRITE)
+    Operations::new().with(handler!(create), Guards::WRITE.since(ProtocolRange::SITES))
 }
 
 /// Body of the route.
@@ -43,7 +43,6 @@ async fn create(
     head: RequestHead,
     body: Json<Create>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::SITES)?;
     let expires_at = base::clock::now().plus_ms(body.value.ttl_s * 1000);
     Ok(axum::Json(feed_token::issue(&app, &caller, &head, expires_at).await?).into_response())
 }

@@ -103,7 +103,7 @@ pub async fn check_read<const S: u8>(
     caller: &Caller<S>,
     job: JobId,
 ) -> Result<(), Problem> {
-    if may_read(app, &caller.viewpoint(app).await?, job).await? {
+    if may_read(app, &caller.viewpoint(), job).await? {
         return Ok(());
     }
     let detail =
@@ -126,7 +126,7 @@ pub async fn check_control<const S: u8>(
     caller: &Caller<S>,
     job: JobId,
 ) -> Result<(), Problem> {
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     concerning(app, &viewpoint, job).await?.map_or(Ok(()), |_| viewpoint.check_unlimited())
 }
 

@@ -6,7 +6,6 @@ use protocol::documents::search::History;
 use protocol::features::Feature;
 use protocol::jobs::{Job, JobType, Status};
 use protocol::peer::Filter;
-use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Time};
 use web::app::App;
 use web::auth::{Caller, JOBS_READ};
@@ -136,16 +135,7 @@ async fn list(
     let JobsQuery { page, words, filter, kind, name } = query;
     let tenant = caller.tenant;
     let ascending = page.order == Order::Ascending;
-    // Before the upgrade every job is a scan.
-    let has_types = app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok();
-    let kind = kind.filter(|&kind| has_types || kind != JobType::Scan);
     let has_details = name.is_some() || kind.is_some();
-    if has_details {
-        app.check_protocol(ProtocolRange::JOB_DETAILS)?;
-        kind.map_or(Ok(()), |kind| submission::check_type(&app, kind))?;
-    } else if filter != Filter::default() {
-        app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
-    }
     let app = &app;
     let page = &page;
     let words = words.as_ref();

@@ -9,7 +9,6 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use protocol::audit::key_id;
 use protocol::jobs::JOB_DOCUMENTS_MAX;
 use protocol::usage::Command;
-use protocol::versions::ProtocolRange;
 use protocol::{Digest, Name, Reply, TenantId};
 use web::app::{App, CommittedWrite};
 use web::auth::{ANY, Caller, SCAN};
@@ -124,7 +123,6 @@ impl Approve {
         caller: &Caller<SCAN>,
         body: BodyDigests,
     ) -> Result<(CommittedWrite, Vec<u8>), Problem> {
-        app.check_protocol(ProtocolRange::DETECTION)?;
         let write = caller.idempotent_write(body);
         let Approve { approved_by, batch_id, results } = self;
         let tenant = caller.tenant;

@@ -14,7 +14,6 @@ use protocol::records::timers::{Action, Queue, Timer};
 use protocol::records::{
     Check, Collection, IndexEntry, Query, Record, RecordId, RecordKey, Transaction, Write,
 };
-use protocol::versions::ProtocolRange;
 use protocol::{KeyId, TenantId, Time};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -350,7 +349,6 @@ async fn newest_first<C: Resource>(
     tenant: TenantId,
     index: Option<IndexEntry>,
 ) -> Result<Vec<C::Shown>, Problem> {
-    app.check_protocol(ProtocolRange::RECORDS)?;
     let collection = Some(RecordKey::constant(C::NAME));
     let mut query = Query { collection, index, after: None, limit: 100, ascending: false };
     let mut records = Vec::new();

@@ -148,7 +148,7 @@ async fn trigger(
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
         let (mut schedule, version) = found.ok_or_else(Problem::not_found)?;
-        check_caller(&app, &caller, &schedule.routine).await?;
+        check_caller(&caller, &schedule.routine)?;
         let (mut transaction, run) =
             schedule.submit(&app, caller.tenant, billing, now, now).await?;
         let run = api::schedules::ScheduleRun { ticks: 0, ..run };
@@ -162,25 +162,17 @@ async fn trigger(
 }
 
 /// Refuses a caller who may not start the work of a schedule.
-async fn check_caller(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    schedule: &Schedule,
-) -> Result<(), Problem> {
+fn check_caller(caller: &Caller<JOBS_WRITE>, schedule: &Schedule) -> Result<(), Problem> {
     closed::check(caller.key(), schedule.needs())?;
-    check_right(app, caller, schedule).await
+    check_right(caller, schedule)
 }
 
 /// 403 for a caller who could not have created a schedule. A run writes documents whatever their grants are.
-async fn check_right(
-    app: &App,
-    caller: &Caller<JOBS_WRITE>,
-    schedule: &Schedule,
-) -> Result<(), Problem> {
+fn check_right(caller: &Caller<JOBS_WRITE>, schedule: &Schedule) -> Result<(), Problem> {
     if schedule.pipeline.is_none() {
         return Ok(());
     }
-    caller.viewpoint(app).await?.check_unlimited()
+    caller.viewpoint().check_unlimited()
 }
 
 /// The schedule in the path, if the caller may change it.
@@ -191,7 +183,7 @@ async fn controlled(
 ) -> Result<RecordKey, Problem> {
     let key = key(path)?;
     if let Some((schedule, _)) = app.find::<Stored>(caller.tenant, key.clone()).await? {
-        check_right(app, caller, &schedule.routine).await?;
+        check_right(caller, &schedule.routine)?;
     }
     Ok(key)
 }

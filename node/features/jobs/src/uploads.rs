@@ -10,7 +10,6 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::MethodFilter;
 use protocol::id::FileId;
 use protocol::records::{Admission, Check, Transaction};
-use protocol::versions::ProtocolRange;
 use protocol::{Command, Reply};
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, DOCUMENTS_READ, DOCUMENTS_WRITE};
@@ -97,10 +96,7 @@ async fn put(
     let length = axum::body::HttpBody::size_hint(&body).exact().or(file.size);
     let body = BodyStream::begin(&headers, body, bytes_max)?;
     let grant = admit_content(&app, tenant, &file, length).await.map_err(Problem::closing)?;
-    let admission = match app.check_protocol(ProtocolRange::ADMISSION) {
-        Ok(()) => Admission::Upload(file.next_upload()),
-        Err(_) => Admission::Free,
-    };
+    let admission = Admission::Upload(file.next_upload());
     let pieces = futures::stream::try_unfold(body, |mut body| async {
         Ok(body.next().await?.map(|piece| (piece, body)))
     });
@@ -138,7 +134,7 @@ async fn complete(
 ) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
     let Segments((id,)) = path?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     for _ in 0..ATTEMPTS_MAX {
         let (file, version) = arrived_file(&app, &viewpoint, id).await?;
         let checks = vec![(File::record(id), file.same_content(version))];
@@ -169,7 +165,7 @@ async fn list(
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> HttpResult {
-    let own = caller.viewpoint(&app).await?.limited_to().map(by_user);
+    let own = caller.viewpoint().limited_to().map(by_user);
     app.list_records::<File>(caller.tenant, own, page).await
 }
 
@@ -220,7 +216,7 @@ async fn check_reach<const S: u8>(
     caller: &Caller<S>,
     id: FileId,
 ) -> Result<(), Problem> {
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     if viewpoint.limited_to().is_some() {
         reached_file(app, &viewpoint, id).await?;
     }

@@ -11,8 +11,7 @@ use protocol::features::Feature;
 use protocol::keys::Scope;
 use protocol::prices::Meter;
 use protocol::records::{RecordId, RecordKey};
-use protocol::usage::{Cached, Command};
-use protocol::versions::ProtocolRange;
+use protocol::usage::Command;
 use web::app::{App, CommittedWrite};
 use web::auth::{Caller, SCAN};
 use web::boxed;
@@ -152,7 +151,7 @@ async fn page_of(
             "/html",
         ),
         Input::File(id) => {
-            let viewpoint = caller.viewpoint(app).await?;
+            let viewpoint = caller.viewpoint();
             let (file, named) = file_bytes(app, &viewpoint, &id, INPUT_BYTES_MAX).await?;
             let media_type = if named == Some(formats::Format::Html) { "text/html" } else { "" };
             (extractor.bytes(grant, file, media_type, options).await, "/file_id")
@@ -191,10 +190,7 @@ pub async fn charge(
     let (billing, _held) = caller.billing(app);
     let tokens = pages.iter().map(|page| page.tokens.extracted).sum();
     let pages: u32 = pages.iter().map(|page| page.units()).sum();
-    let command = match app.check_protocol(ProtocolRange::BILLING) {
-        Ok(()) => Command::Extract { pages, tokens, billing },
-        Err(_) => Command::Scan { documents: pages, cached: Cached::default(), tokens, billing },
-    };
+    let command = Command::Extract { pages, tokens, billing };
     let command = protocol::Command::Usage(caller.tenant, command);
     app.propose(caller.tenant, command, write, None, StatusCode::OK).await?.written()
 }

@@ -24,7 +24,9 @@ use crate::tokens::{LinkToken, Purpose, TOKEN_CHARS_MAX};
 use crate::{anonymous, changes, mail, users};
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(request), Guards::WRITE).with(handler!(confirm), Guards::OPEN)
+    Operations::new()
+        .with(handler!(request), Guards::WRITE.since(ProtocolRange::TEAMS))
+        .with(handler!(confirm), Guards::OPEN)
 }
 
 /// Body of `PUT /v1/me/email`.
@@ -71,7 +73,6 @@ impl FromShape for VerifyEmail {
 async fn request(app: App, caller: Caller<ANY>, body: SecretBody<ChangeEmail>) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
     let account = own_account(&app, &caller).await?;
-    app.check_protocol(ProtocolRange::TEAMS)?;
     if !app.feature::<Settings>()?.has_mail {
         return Err(Problem::new(Code::Conflict)
             .detail("this cluster sends no mail, so only an admin changes addresses"));

@@ -27,7 +27,7 @@ pub(crate) fn operations() -> Operations {
     Operations::new()
         .with(handler!(list), Guards::READ.while_suspended())
         .with(handler!(get), Guards::READ.while_suspended())
-        .with(handler!(put), Guards::WRITE)
+        .with(handler!(put), Guards::WRITE.since(ProtocolRange::TEAMS))
         .with(handler!(delete), Guards::WRITE.while_suspended())
         .with(handler!(members::list), Guards::READ.while_suspended())
         // The limits refuse a suspended tenant every change that is no revocation.
@@ -84,7 +84,6 @@ async fn put(
 ) -> HttpResult {
     let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
-    app.check_protocol(ProtocolRange::TEAMS)?;
     let checks =
         app.checks(caller.tenant, RecordId::of::<UserGroup>(name.clone()), &conditions).await?;
     let decide = || async {

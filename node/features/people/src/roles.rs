@@ -12,7 +12,6 @@ use protocol::people::{FixedRole, Role, User};
 use protocol::records::{
     Check, Collection, IndexEntry, Query, Record, RecordId, RecordKey, Transaction, Write,
 };
-use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use web::app::App;
 use web::auth::users::role_scopes;
@@ -191,7 +190,6 @@ async fn changeable(
     caller: &Caller<KEYS_WRITE>,
     name: &RecordKey,
 ) -> Result<u64, Problem> {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     if FixedRole::of_name(name.as_str()).is_some() {
         return Err(Problem::new(Code::Conflict).detail("a fixed role cannot be changed"));
     }

@@ -24,7 +24,9 @@ const PATH: &str = "/v1/sign-in-rules";
 pub(crate) const SESSION_S: RangeInclusive<u64> = 300..=366 * 86_400;
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(get), Guards::READ).with(handler!(put), Guards::WRITE)
+    Operations::new()
+        .with(handler!(get), Guards::READ)
+        .with(handler!(put), Guards::WRITE.since(ProtocolRange::TEAMS))
 }
 
 /// Body of `PUT`. An absent field keeps its value.
@@ -68,7 +70,6 @@ async fn put(app: App, caller: Caller<KEYS_WRITE>, body: Json<PutRules>) -> Http
     let write = caller.idempotent_write(body.digests);
     // The rules concern users of every role.
     roles::check_covers(&caller, Scopes::all())?;
-    app.check_protocol(ProtocolRange::TEAMS)?;
     let decide = || async {
         let (before, version) = app
             .find::<SignInRules>(caller.tenant, SignInRules::default().key())

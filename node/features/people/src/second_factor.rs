@@ -24,7 +24,7 @@ use crate::{anonymous, changes};
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
-        .with(handler!(begin), Guards::OPEN)
+        .with(handler!(begin), Guards::OPEN.since(ProtocolRange::TEAMS))
         .with(handler!(confirm), Guards::OPEN)
         .with(handler!(remove), Guards::OPEN)
 }
@@ -38,7 +38,6 @@ pub(crate) fn operations() -> Operations {
         (status = 409, response = ProblemResponse),
         (status = 429, response = ProblemResponse)))]
 async fn begin(app: App, _: NoQuery, _: IdempotencyKey, body: SecretBody<SignIn>) -> HttpResult {
-    app.check_protocol(ProtocolRange::TEAMS)?;
     let account = body.value.account(&app, &body.context).await?;
     factors::demand(&app, &body.context, &account, body.value.code.as_deref()).await?;
     // An app would overwrite the secret that the address has in another tenant.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequest, Request};
 use protocol::Digest;
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::context::Context;
 use web::error::{Code, Problem};
@@ -32,7 +31,6 @@ impl<T: FromShape> FromRequest<App> for SecretBody<T> {
         // The first digest stays, so the record of a refusal has this one too.
         context.body.get_or_init(|| NOT_HASHED);
         let Json { value, digests, .. } = Json::<T>::from_request(request, app).await?;
-        app.check_protocol(ProtocolRange::PEOPLE)?;
         let pepper = app.pepper()?;
         let parsed = digests.parsed.map(|parsed| pepper.digest("secret body", &[&parsed]).0);
         Ok(Self {

@@ -8,7 +8,6 @@ use base::clock;
 use protocol::id::SessionId;
 use protocol::people::{Session, SignInMethod, SignInRules, User};
 use protocol::records::{Collection, Query, Record, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{Command, TenantId, Time};
 use tracing::warn;
 use web::app::App;
@@ -67,7 +66,6 @@ pub(crate) async fn start(
     status: StatusCode,
     mut with: Transaction,
 ) -> Result<SessionTokens, Problem> {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     anonymous::admit(app, context, tenant, user).await?;
     let (method, provider_token) = match proof {
         Proof::Password => (SignInMethod::Password, None),

@@ -55,9 +55,12 @@ pub(crate) fn operations() -> Operations {
         .with(handler!(get), Guards::READ.while_suspended())
         // The limits refuse a suspended tenant every change that is no revocation.
         .with(handler!(put), Guards::WRITE.while_suspended())
-        .with(handler!(change::change), Guards::WRITE.while_suspended())
-        .with(handler!(handover::hand_over), Guards::WRITE.while_suspended())
-        .with(handler!(invitations::create), Guards::WRITE)
+        .with(handler!(change::change), Guards::WRITE.while_suspended().since(ProtocolRange::TEAMS))
+        .with(
+            handler!(handover::hand_over),
+            Guards::WRITE.while_suspended().since(ProtocolRange::TEAMS),
+        )
+        .with(handler!(invitations::create), Guards::WRITE.since(ProtocolRange::TEAMS))
         .with(handler!(delete), Guards::WRITE.while_suspended())
         .with(handler!(issued_tokens::token), Guards::WRITE)
 }
@@ -85,7 +88,6 @@ async fn changeable(
     caller: &Caller<KEYS_WRITE>,
     name: &RecordKey,
 ) -> Result<Account, Problem> {
-    app.check_protocol(ProtocolRange::TEAMS)?;
     let account =
         Account::named(app, caller.tenant, name.clone()).await?.ok_or_else(Problem::not_found)?;
     roles::check_within(app, caller, &account.user).await?;

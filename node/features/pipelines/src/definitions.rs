@@ -36,7 +36,6 @@ pub(crate) fn operations() -> Operations {
 
 pub(crate) fn portable() -> Kind {
     Kind::new(|pipeline: &mut Pipeline, import| {
-        import.app.check_protocol(ProtocolRange::FEED)?;
         require((1..=STEPS_MAX).contains(&pipeline.steps.len()), "steps")?;
         require(pipeline.time_limit_s.is_none_or(|it| TIME_LIMIT_S.contains(&it)), "time_limit_s")?;
         check(import.app, &pipeline.steps)
@@ -44,9 +43,8 @@ pub(crate) fn portable() -> Kind {
 }
 
 /// 403 for a user who is no admin, because a run writes documents whatever their grants are.
-pub(crate) async fn check_caller(app: &App, caller: &Caller<JOBS_WRITE>) -> Result<(), Problem> {
-    app.check_protocol(ProtocolRange::FEED)?;
-    caller.viewpoint(app).await?.check_unlimited()
+pub(crate) fn check_caller(caller: &Caller<JOBS_WRITE>) -> Result<(), Problem> {
+    caller.viewpoint().check_unlimited()
 }
 
 fn check(app: &App, steps: &[PipelineStep]) -> Result<(), Problem> {
@@ -127,7 +125,7 @@ async fn put(
     conditions: Conditions,
     body: Json<Put>,
 ) -> HttpResult {
-    check_caller(&app, &caller).await?;
+    check_caller(&caller)?;
     let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
     let Put { steps, overlap, time_limit_s } = body.value;
@@ -173,7 +171,7 @@ async fn delete(
     path: Keyed,
     conditions: Conditions,
 ) -> HttpResult {
-    check_caller(&app, &caller).await?;
+    check_caller(&caller)?;
     let write = caller.idempotent_write(BodyDigests::of_nothing());
     app.delete_record(&caller, RecordId::of::<Pipeline>(key(path)?), &conditions, &write).await
 }

@@ -23,7 +23,10 @@ use crate::flow;
 const RELEASES_MAX: usize = 1_000;
 
 pub(crate) fn operations() -> Operations {
-    Operations::new().with(handler!(release), Guards::closed_by(&[Feature::Pipelines]))
+    Operations::new().with(
+        handler!(release),
+        Guards::closed_by(&[Feature::Pipelines]).since(ProtocolRange::SITES),
+    )
 }
 
 /// The stored form of the release of a text. Its 192 bits leave no room to prepare a second text with the same one.
@@ -62,8 +65,7 @@ async fn release(
     path: Keyed,
     body: Json<Release>,
 ) -> HttpResult {
-    check_caller(&app, &caller).await?;
-    app.check_protocol(ProtocolRange::SITES)?;
+    check_caller(&caller)?;
     let write = caller.idempotent_write(body.digests);
     let id = key(path)?;
     let Release { ids, is_released } = body.value;

@@ -76,7 +76,7 @@ impl FromShape for Retry {
     params(("name" = String, Path, description = "The pipeline")),
     responses((status = 202, description = "The run; it survives the loss of any node", body = PipelineRun)))]
 async fn start(app: App, caller: Caller<JOBS_WRITE>, path: Keyed, body: Json<Start>) -> HttpResult {
-    check_caller(&app, &caller).await?;
+    check_caller(&caller)?;
     closed::check(caller.key(), [Feature::Jobs].into_iter().collect())?;
     let write = caller.idempotent_write(body.digests);
     let name = key(path)?;
@@ -181,7 +181,7 @@ async fn rejected(
     let end = skipped + page.limit;
     let next = (end < all.len())
         .then(|| page.next(&cursors, &scope, "rejected", &(end as u32).to_be_bytes()));
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let mut shown = Vec::new();
     for mut rejected in all.into_iter().take(end).skip(skipped) {
         // The document might have been stored with a restriction.
@@ -304,7 +304,7 @@ async fn change(
     terms @ (status, _): (StatusCode, Cost),
     change: impl Fn(&mut Run, Time) -> Result<(), Problem>,
 ) -> HttpResult {
-    check_caller(app, caller).await?;
+    check_caller(caller)?;
     let id = key(path)?;
     let decide = || async {
         let (mut run, version) = find(app, caller.tenant, &id).await?;
@@ -330,7 +330,7 @@ async fn change(
     responses((status = 200, description = "It is deleted", body = DeletedRecord),
         (status = 409, response = ProblemResponse)))]
 async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Keyed) -> HttpResult {
-    check_caller(&app, &caller).await?;
+    check_caller(&caller)?;
     let write = caller.idempotent_write(BodyDigests::of_nothing());
     let id = key(path)?;
     let decide = || async {

@@ -107,7 +107,7 @@ async fn list(
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> HttpResult {
-    check_reader(&app, &caller).await?;
+    check_reader(&caller)?;
     app.list_records::<Policy>(caller.tenant, None, page).await
 }
 
@@ -122,13 +122,13 @@ async fn get(
     Query(Read { query: (), consistency }): Query<Read<()>>,
     conditions: Conditions,
 ) -> HttpResult {
-    check_reader(&app, &caller).await?;
+    check_reader(&caller)?;
     app.get_record::<Policy>(caller.tenant, key(path)?, consistency, &conditions).await
 }
 
 /// 403 for a user who is no admin, because a hold would warn the person under inquiry.
-async fn check_reader(app: &App, caller: &Caller<DOCUMENTS_READ>) -> Result<(), Problem> {
-    caller.viewpoint(app).await?.check_unlimited()
+fn check_reader(caller: &Caller<DOCUMENTS_READ>) -> Result<(), Problem> {
+    caller.viewpoint().check_unlimited()
 }
 
 /// Set the retention or the legal hold of a collection; an absent field keeps its value
@@ -149,7 +149,6 @@ async fn put(
     if retention_days.flatten().is_some() && !caller.scopes().has(Scope::DocumentsWrite) {
         return Err(Problem::lacks(Scope::DocumentsWrite));
     }
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     if audit_reads == Some(true) {
         app.check_protocol(ProtocolRange::AUDITED_ACCESS)?;
     }

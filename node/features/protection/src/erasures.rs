@@ -9,7 +9,6 @@ use people::SecretBody;
 use protocol::id::DocumentId;
 use protocol::operators::Right;
 use protocol::records::{Collection as _, Record, RecordId};
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_READ};
 use web::error::{Code, HttpResult, Problem, internal};
@@ -74,7 +73,6 @@ async fn create(
     let body = body.and_then(|body| body.value.check().map(|()| body));
     let body = eraser.or_missing_scope(body)?;
     let Redliner(caller) = eraser;
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let write = caller.idempotent_write(body.digests);
     let decide = || body.value.decide(&app, &caller);
     let terms = (StatusCode::ACCEPTED, Cost::Free);
@@ -102,7 +100,7 @@ async fn list(
     caller: Caller<DOCUMENTS_READ>,
     Query(page): Query<Read<Page>>,
 ) -> HttpResult {
-    let own = caller.viewpoint(&app).await?.limited_to().map(|user| user_entry(user, ""));
+    let own = caller.viewpoint().limited_to().map(|user| user_entry(user, ""));
     let show = |_, record: Record| Some(record.value::<Erasure>().ok()?.shown());
     app.record_page(caller.tenant, (Some(Erasure::NAME), own), page, show).await
 }
@@ -120,7 +118,7 @@ async fn get(
     let id = RecordId::of::<Erasure>(key(path)?);
     let (record, served) = app.record(caller.tenant, id, consistency).await?;
     let erasure: Erasure = record.value().map_err(internal)?;
-    if !caller.viewpoint(&app).await?.reaches(erasure.requested_by.as_ref()) {
+    if !caller.viewpoint().reaches(erasure.requested_by.as_ref()) {
         return Err(Problem::not_found());
     }
     let shown = erasure.with_certificate(&app, caller.tenant).await?;

@@ -92,13 +92,12 @@ impl FromQuery for Subject {
         (status = 404, response = ProblemResponse)))]
 async fn export(app: App, caller: Caller<ANY>, Query(Subject(name)): Query<Subject>) -> HttpResult {
     check_scopes(&caller, name.as_ref())?;
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let (tenant, _) = app.fetch(reads::tenant(caller.tenant)).await?.value;
     let user = match name {
         Some(name) => Some(user_id(&app, &caller, name).await?),
         None => None,
     };
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let is_own = caller.user().is_some_and(|own| Some(&own.id) == user.as_ref());
     let has_audit = is_own || caller.scopes().has(Scope::AuditRead);
     let turn = EXPORTS.take(caller.tenant, 1, TURN_WAIT).await?;
@@ -182,7 +181,6 @@ async fn import_part(
     body: Body,
 ) -> HttpResult {
     let Segments((tenant,)) = path?;
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let entries = Entries::new(BodyStream::begin(&headers, body, PART_BYTES_MAX as usize)?);
     let (stored, _) = app.fetch(reads::tenant(tenant)).await?.value;
     let _turn = IMPORTS.take(tenant, 1, TURN_WAIT).await?;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use protocol::documents::Document;
 use protocol::records::{Collection as _, RecordKey};
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, TenantId};
 use raft::Group;
 use tokio::time::Instant;
@@ -40,9 +39,6 @@ pub(crate) async fn run(app: App) {
     let mut ticks = raft::ticks::ticks(INTERVAL);
     loop {
         ticks.tick().await;
-        if app.check_protocol(ProtocolRange::PROTECTION).is_err() {
-            continue;
-        }
         let mut owned = app.system.host.groups();
         owned.retain(|group| group.is_owner() && !group.id().is_meta());
         shards.retain(|id, _| owned.iter().any(|group| group.id() == *id));

@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use futures::future::try_join_all;
 use protocol::nodes::{self, ClusterMap, Command, Node, RegionCommand, SHARDS_MAX};
 use protocol::operators::Right;
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name};
 use web::app::App;
 use web::auth::Operator;
@@ -23,7 +22,7 @@ use crate::view;
 
 pub(crate) fn operations() -> Operations {
     Operations::new()
-        .with(handler!(list), Guards::operator(Right::Monitor))
+        .with(handler!(list), Guards::operator(Right::Monitor).at_every_version())
         .with(handler!(put), Guards::operator(Right::Cluster))
 }
 
@@ -76,7 +75,6 @@ async fn put(
 ) -> HttpResult {
     let Segments((region,)) = path?;
     view::name(region.as_str()).map_err(|_| Problem::not_found())?;
-    app.check_protocol(ProtocolRange::REGIONS)?;
     let write = operator.idempotent_write(body.digests);
     let Definition { shards: total, standby } = body.value;
     if standby.as_ref() == Some(&region) {

@@ -7,7 +7,6 @@ use api::regions::{PromotedRegion, Promotion, RegionState};
 use axum::http::StatusCode;
 use protocol::nodes::{ClusterMap, Command, Placement, RegionCommand, Residence};
 use protocol::operators::Right;
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, ReplicaId, Time};
 use tracing::warn;
 use web::app::App;
@@ -119,7 +118,6 @@ async fn plan(
     to: Name,
     only: Option<&Name>,
 ) -> Result<(RegionCommand, Promotion), Problem> {
-    app.check_protocol(ProtocolRange::REGIONS)?;
     app.sync_map().await?;
     let map = app.map()?;
     let mut successors = BTreeMap::new();

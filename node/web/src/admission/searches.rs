@@ -9,7 +9,6 @@ use base::grant::Grant;
 use protocol::NodeId;
 use protocol::billing::Tally;
 use protocol::prices::Meter;
-use protocol::versions::ProtocolRange;
 use raft::boxed;
 
 use crate::app::{App, refused, unanswered};
@@ -27,7 +26,6 @@ impl Caller<DOCUMENTS_READ> {
             || self.pays_for(Meter::Searches)
             || self.pays_for(Meter::Requests)
             || key.tenant.limits().concurrency.is_some()
-            || app.check_protocol(ProtocolRange::BILLING).is_err()
             || app.http_state.auditor.as_ref().is_none_or(|it| !it.has_room(self.tenant));
         if needs_entry {
             return Ok(None);

@@ -9,7 +9,6 @@ use aes_gcm_siv::aead::{Aead as _, KeyInit as _};
 use aes_gcm_siv::{Aes256GcmSiv, Nonce};
 use protocol::idempotency::{Claim, IdempotencyRecord};
 use protocol::nodes;
-use protocol::versions::ProtocolRange;
 use tracing::warn;
 
 use super::{App, Proposed, refused, unanswered};
@@ -40,11 +39,7 @@ impl App {
     ) -> Result<Option<Claim>, Problem> {
         let idempotency =
             idempotency.filter(|_| matches!(write.scope, IdempotencyScope::Operators(_)));
-        let Some(idempotency) = idempotency.filter(|_| {
-            self.map().is_ok_and(|map| map.protocol_version >= ProtocolRange::OPERATOR_IDEMPOTENCY)
-        }) else {
-            return Ok(None);
-        };
+        let Some(idempotency) = idempotency else { return Ok(None) };
         let claim = Claim { key: idempotency.key, fingerprint: idempotency.fingerprint };
         let applied = self.system.host.propose_meta(nodes::Command::Claim(claim)).await;
         let applied = applied.map_err(|error| unanswered(&OwnerError::from(error)))?;

@@ -4,7 +4,6 @@ use api::audit::AuditRetention;
 use axum::http::StatusCode;
 use protocol::audit::retention::{DAYS_MAX, Retention};
 use protocol::records::{Transaction, Write};
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{AUDIT_READ, Caller, KEYS_WRITE};
 use web::error::{HttpResult, Problem, internal};
@@ -63,7 +62,6 @@ async fn get(app: App, caller: Caller<AUDIT_READ>) -> Result<axum::Json<AuditRet
     operation_id = "audit_put_retention",
     responses((status = 200, description = "The setting", body = AuditRetention)))]
 async fn put(app: App, caller: Caller<KEYS_WRITE>, body: Json<Put>) -> HttpResult {
-    app.check_protocol(ProtocolRange::PROTECTION)?;
     let write = caller.idempotent_write(body.digests);
     let Put(retention) = body.value;
     let decide = || async {

@@ -16,7 +16,7 @@ use web::query::Segments;
 use crate::bodies::one_override;
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(set), Guards::WRITE)
+    Operations::new().with(handler!(set), Guards::WRITE.since(ProtocolRange::BOOKS))
 }
 
 #[derive(Debug)]
@@ -45,7 +45,6 @@ async fn set(
     if body.value.0 == Override::Plan {
         return Err(Problem::invalid("/budget", "is missing; null lifts the budget"));
     }
-    app.check_protocol(ProtocolRange::BOOKS)?;
     let cents = body.value.0.over(None);
     let command = Command::SetBudget { key, cents, within: caller.scopes() };
     let command = protocol::Command::Key(caller.tenant, command);

@@ -23,7 +23,7 @@ use super::Create;
 const SHOWN_CHARS: usize = 4;
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(import), Guards::operator(Right::Tenants))
+    Operations::new().with(handler!(import), Guards::operator(Right::Tenants).since(PROTOCOL))
 }
 
 #[derive(Debug)]
@@ -93,7 +93,6 @@ async fn import(
 ) -> HttpResult {
     let write = operator.idempotent_write(body.digests);
     let tenant = key(path)?;
-    app.check_protocol(PROTOCOL)?;
     app.fetch(reads::tenant(tenant)).await?;
     let Import { old, settings } = body.value;
     let old = old.ok_or_else(|| Problem::invalid("/api_key", "send either api_key or sha256"))?;

@@ -12,7 +12,6 @@ use axum::response::IntoResponse as _;
 use protocol::TenantId;
 use protocol::operators::Right;
 use protocol::records::{Collection, RECORD_BYTES_MAX, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use web::app::App;
@@ -302,7 +301,6 @@ async fn commit(
     conditions: &Conditions,
     write: &IdempotentWrite,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     app.check_disk(1)?;
     let decide = || async {
         let (values, restored_from) = match source {

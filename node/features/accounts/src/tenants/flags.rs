@@ -304,7 +304,6 @@ async fn commit(
     conditions: &Conditions,
     write: &IdempotentWrite,
 ) -> Result<(CommittedWrite, u64), Problem> {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     let decide = || async {
         let found = app.find::<Flags>(tenant, Flags::record().key).await?;
         let (mut flags, read) = found.unwrap_or_default();

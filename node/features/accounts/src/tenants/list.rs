@@ -9,7 +9,6 @@ use protocol::tenants::{
     Figures, Filter, ListPage, ListQuery, ListedTenant, Position, Sort, Status,
 };
 use protocol::usage::Period;
-use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Name, TenantId};
 use web::app::App;
 use web::auth::Operator;
@@ -198,7 +197,6 @@ async fn ask(
     let is_plain =
         query.filter == Filter::default() && query.sort == Sort::Created && !query.with_figures;
     if !is_plain {
-        app.check_protocol(ProtocolRange::LIST_FILTERS)?;
         return app.fetch_with(reads::find_tenants(group, query.clone()), consistency).await;
     }
     let after = query.after.as_ref().map(|after| after.tenant);

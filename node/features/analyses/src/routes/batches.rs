@@ -29,7 +29,10 @@ const LINES_MAX: usize = 5_000;
 const OFFSET_MAX: u64 = 1 << 53;
 
 pub(super) fn operations() -> Operations {
-    Operations::new().with(handler!(analyze), Guards::closed_by(&[Feature::Analyses]))
+    Operations::new().with(
+        handler!(analyze),
+        Guards::closed_by(&[Feature::Analyses]).since(ProtocolRange::INCIDENTS),
+    )
 }
 
 /// Body of `POST /v1/analyses/batch`.
@@ -97,7 +100,6 @@ fn time_zone(text: &str) -> Result<TimeZone, &'static str> {
     responses((status = 200, description = "Counts and incidents", body = AnalyzedBatch),
         (status = 409, response = ProblemResponse)))]
 async fn analyze(app: App, caller: Caller<JOBS_WRITE>, body: Json<Batch>) -> HttpResult {
-    app.check_protocol(ProtocolRange::INCIDENTS)?;
     app.check_disk(1)?;
     let write = caller.idempotent_write(body.digests);
     let batch = &body.value;

@@ -27,7 +27,10 @@ pub(super) fn operations() -> Operations {
         .with(handler!(sources), Guards::READ)
         .with(handler!(source), Guards::READ)
         .with(handler!(delete_source), Guards::WRITE)
-        .with(handler!(put_settings), Guards::closed_by(&[Feature::Analyses]))
+        .with(
+            handler!(put_settings),
+            Guards::closed_by(&[Feature::Analyses]).since(ProtocolRange::INCIDENTS),
+        )
 }
 
 /// Sources of the tenant, by name
@@ -121,7 +124,6 @@ async fn put_settings(
     path: Keyed,
     body: Json<PutSettings>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::INCIDENTS)?;
     let write = caller.idempotent_write(body.digests);
     let PutSettings(settings) = body.value;
     let name = key(path)?;

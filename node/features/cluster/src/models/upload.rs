@@ -170,12 +170,6 @@ async fn proven(app: &App, artefact: Artefact) -> Result<Version, Problem> {
     if manifest.offsets.is_some() || manifest.pooling == Some(Pooling::Runs) {
         app.check_protocol(ProtocolRange::DERIVED_WORK)?;
     }
-    if manifest.task == Task::Detector {
-        app.check_protocol(ProtocolRange::DETECTION)?;
-    }
-    if !manifest.task.scores_documents() {
-        app.check_protocol(ProtocolRange::READERS)?;
-    }
     Ok(Version {
         artefact,
         task: manifest.task,

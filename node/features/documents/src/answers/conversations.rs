@@ -241,7 +241,7 @@ async fn get(
     path: Keyed,
 ) -> Result<Json<List<ConversationTurn>>, Problem> {
     let Segments((name,)) = path?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let turns = visible(&app, &viewpoint, &name).await?.ok_or_else(Problem::not_found)?;
     Ok(Json(List::new(turns.into_iter().map(Turn::shown).collect(), None)))
 }

@@ -182,7 +182,7 @@ pub async fn set_rating(
     write: &IdempotentWrite,
 ) -> Result<CommittedWrite, Problem> {
     let expires_at = expiry(app, caller.tenant, id)?;
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     check_reach(app, &viewpoint, id).await?;
     let answer_id = RecordKey::of_id(id);
     let user = viewpoint.user_id();
@@ -255,7 +255,7 @@ async fn create(
     let Request { rating, comment } = body.value;
     let id = key(path)?;
     let expires_at = expiry(&app, caller.tenant, id)?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     check_reach(&app, &viewpoint, id).await?;
     let user = viewpoint.user_id();
     let feedback = Feedback { answer_id: RecordKey::of_id(id), rating, comment, expires_at, user };
@@ -272,7 +272,7 @@ async fn list(
     Query(Read { query: Listing { rating, page }, consistency }): Query<Read<Listing>>,
 ) -> HttpResult {
     let page = Read { query: page, consistency };
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let own = viewpoint.limited_to().map(|user| by_user(user, rating));
     app.list_records::<Feedback>(caller.tenant, own.or_else(|| rating.map(by_rating)), page).await
 }
@@ -284,7 +284,7 @@ async fn list(
 async fn delete(app: App, caller: Caller<DOCUMENTS_WRITE>, path: Keyed<AnswerId>) -> HttpResult {
     let write = caller.idempotent_write(BodyDigests::of_nothing());
     let answer = key(path)?;
-    check_reach(&app, &caller.viewpoint(&app).await?, answer).await?;
+    check_reach(&app, &caller.viewpoint(), answer).await?;
     let id = RecordId::of::<Feedback>(RecordKey::of_id(answer));
     app.delete_record(&caller, id, &Conditions::default(), &write).await
 }

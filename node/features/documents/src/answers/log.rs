@@ -10,7 +10,6 @@ use protocol::features::Flags;
 use protocol::id::AnswerId;
 use protocol::people::UserId;
 use protocol::records::{Collection, Page, Query, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
@@ -74,7 +73,7 @@ pub(super) async fn add(draft: &Draft, answer: &CitedAnswer) -> Result<(), Probl
     let Draft { app, viewpoint, grant, .. } = draft;
     let tenant = viewpoint.tenant;
     let has_room = grant.room().check(draft.question.len() as u64 + 1_024).is_ok();
-    if !draft.keeps_log || !has_room || app.check_protocol(ProtocolRange::FEED).is_err() {
+    if !draft.keeps_log || !has_room {
         return Ok(());
     }
     let text = jobs::anonymize::for_log(app, tenant, draft.question.clone()).await?;

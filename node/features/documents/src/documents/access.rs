@@ -52,7 +52,7 @@ async fn get(
     conditions: Conditions,
 ) -> HttpResult {
     let id = key(path)?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let version = document.access.version();
@@ -76,9 +76,10 @@ async fn put(
     let tenant = caller.tenant;
     let write = caller.idempotent_write(body.digests);
     let PutDocumentAccess { asked, notifies } = body.value;
-    // The viewpoint comes first, because it brings the protocol version of this node up to date.
-    let viewpoint = caller.viewpoint(&app).await?;
-    app.check_protocol(if notifies { ProtocolRange::MARKUP } else { ProtocolRange::PEOPLE })?;
+    let viewpoint = caller.viewpoint();
+    if notifies {
+        app.check_protocol(ProtocolRange::MARKUP)?;
+    }
     // The right is checked before the users are looked up, so that only an owner learns whether one exists.
     let before = changeable(&app, &viewpoint, id).await;
     let (written, changed, access) = match &before {

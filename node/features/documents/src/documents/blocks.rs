@@ -122,7 +122,7 @@ async fn blocks(
     path: Named,
     Query(window): Query<Window>,
 ) -> HttpResult {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let version = window.version.unwrap_or(document.version);
@@ -227,7 +227,7 @@ async fn page(
 ) -> HttpResult {
     let Segments((id, page)) = path?;
     let tenant = caller.tenant;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let text = text_at(&app, tenant, &document, version.unwrap_or(document.version)).await?;

@@ -111,7 +111,7 @@ async fn get(
     Query(wanted): Query<ExportQuery>,
 ) -> HttpResult {
     let tenant = caller.tenant;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = wanted.to.unwrap_or(document.version);

@@ -10,7 +10,6 @@ use protocol::documents::{
 };
 use protocol::id::DocumentId;
 use protocol::records::RecordKey;
-use protocol::versions::ProtocolRange;
 use serde_json::Value;
 use web::app::App;
 use web::auth::{Caller, DOCUMENTS_WRITE};
@@ -140,13 +139,11 @@ impl PutText {
         caller: &Caller<DOCUMENTS_WRITE>,
         grant: Option<Grant>,
     ) -> Result<Content, Problem> {
-        let knows_uploads = app.check_protocol(ProtocolRange::PROTECTION).is_ok();
-        let upload = self.file_id.as_deref().filter(|_| knows_uploads);
-        let upload = upload.and_then(|id| RecordKey::parse(id).ok());
+        let upload = self.file_id.as_deref().and_then(|id| RecordKey::parse(id).ok());
         let FileText { name, text, account, origin } = match (self.text, self.file_id, grant) {
             (Some(text), None, _) => FileText { text, ..FileText::default() },
             (None, Some(id), Some(grant)) => {
-                let viewpoint = caller.viewpoint(app).await?;
+                let viewpoint = caller.viewpoint();
                 file_text(app, &viewpoint, grant, &id, self.handling).await?
             }
             _ => return Err(Problem::invalid("/text", "either text or file_id is required")),

@@ -108,7 +108,7 @@ async fn user_without_scope<const S: u8>(
         Principal::User(token @ UserToken::Issued(_)) => token.key().scopes.has(action.scope()),
         Principal::ApiKey(_) | Principal::Operator(_) => false,
     };
-    if may_use_grants && caller.viewpoint(app).await?.user().is_some() {
+    if may_use_grants && caller.viewpoint().user().is_some() {
         return Ok(caller.standing_for());
     }
     Err(refusal.clone())
@@ -120,7 +120,7 @@ async fn has_grant<const S: u8>(
     id: DocumentId,
     action: Action,
 ) -> Result<bool, Problem> {
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     match stored_document(app, &viewpoint, id, Consistency::Linearizable).await {
         Ok((document, _)) => Ok(document.check(caller.user(), action).is_ok()),
         Err(problem) if problem.code() == Code::NotFound => Ok(false),

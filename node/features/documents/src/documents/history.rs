@@ -133,7 +133,7 @@ pub async fn version_page(
         .and_then(|bytes| bytes.try_into().ok())
         .map(u64::from_be_bytes);
     let Segments((id,)) = path?;
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, _) = stored_document(app, &viewpoint, id, consistency).await?;
     let after =
         after.unwrap_or(if page.order == Order::Ascending { 0 } else { document.version + 1 });
@@ -194,7 +194,7 @@ async fn diff(
     Query(Compared { from, to, unit, numbers }): Query<Compared>,
 ) -> HttpResult {
     let turn = DIFFS.take(caller.tenant, 1, READ_WAIT).await?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, path?.0.0, Consistency::Linearizable).await?;
     let to = to.unwrap_or(document.version);
@@ -236,7 +236,7 @@ async fn restore(
     let tenant = caller.tenant;
     let id = path?.0.0;
     let version = body.value.0;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let earlier = match stored_document(&app, &viewpoint, id, Consistency::Linearizable).await {
         Ok((document, _)) => restored(&app, tenant, &document, version).await,
         Err(problem) => Err(problem),

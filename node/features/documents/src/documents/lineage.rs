@@ -37,7 +37,7 @@ pub(super) fn portable() -> Kind {
     responses((status = 200, description = "The lineage", body = DocumentLineage)))]
 async fn lineage(app: App, Granted(caller): Granted<DOCUMENTS_READ>, path: Named) -> HttpResult {
     let id = key(path)?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, id, Consistency::Linearizable).await?;
     let mut shown = match app.find::<Lineage>(caller.tenant, Lineage::record(id).key).await? {

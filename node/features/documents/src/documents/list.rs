@@ -96,7 +96,7 @@ pub(super) async fn list(
     let scope = caller.tenant.to_string();
     let after = listing.page.after(&cursors, &scope, ALL)?.and_then(|bytes| bytes.try_into().ok());
     let after = after.map(|bytes| DocumentId(u128::from_be_bytes(bytes)));
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let mut found = listing.scan(&app, &viewpoint, after, consistency).await?;
     let bytes = found.cut_to_page(listing.page.limit);
     let next = found.last.map(|id| listing.page.next(&cursors, &scope, ALL, &id.0.to_be_bytes()));
@@ -126,7 +126,7 @@ pub(super) async fn collections(
     let after = page.after(&cursors, &tenant, COLLECTIONS)?;
     let after = after.and_then(|name| RecordKey::parse(str::from_utf8(&name).ok()?).ok());
     let part = Part { after, ascending: page.order == Order::Ascending, limit: page.limit + 1 };
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (response, served) =
         scopes::look_up(&app, &viewpoint, Scope::default(), Lookup::Collections(part)).await?;
     let SearchResponse::Collections(mut sizes) = response else { return Err(internal(())) };
@@ -287,7 +287,7 @@ impl Found {
 pub async fn all(app: &App, caller: &Caller<DOCUMENTS_READ>) -> Result<Vec<Document>, Problem> {
     const MAX: usize = PAGES_SCANNED_MAX * PAGE_LIMIT_MAX;
     let _memory = memory::for_read(caller.tenant, PAGE_BYTES_MAX).await?;
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let mut all: Vec<Document> = Vec::new();
     while all.len() < MAX {
         let after = all.last().map(|last| Document::record(last.id));

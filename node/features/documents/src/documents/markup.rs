@@ -36,7 +36,7 @@ use names::Names;
 use show::{States, View};
 
 pub(super) fn operations() -> Operations {
-    let write = || Guards::closed_by(&[Feature::Documents]);
+    let write = || Guards::closed_by(&[Feature::Documents]).since(ProtocolRange::MARKUP);
     Operations::new()
         .with(handler!(get), Guards::READ)
         .with(handler!(suggest), write())
@@ -71,7 +71,7 @@ async fn get(
     path: Named,
     Query(MarkupQuery { unit, states }): Query<MarkupQuery>,
 ) -> HttpResult {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, served) =
         stored_document(&app, &viewpoint, key(path)?, Consistency::Linearizable).await?;
     let marks_bytes = document.markup.as_ref().map_or(0, |it| it.marks.bytes);
@@ -200,7 +200,6 @@ async fn prepared<F>(
 where
     F: Future<Output = Result<Change, Problem>>,
 {
-    app.check_protocol(ProtocolRange::MARKUP)?;
     let write = caller.idempotent_write(body);
     match caller.admit(app, &write, storing(1)).await? {
         Admitted::Work(grant) => {

@@ -25,7 +25,7 @@ pub async fn find<const S: u8>(
     let Some((entry, _)) = app.find::<ExternalId>(caller.tenant, key).await? else {
         return Ok(None);
     };
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     match stored_document(app, &viewpoint, entry.document, Consistency::Linearizable).await {
         Ok(_) => Ok(Some(entry.document)),
         Err(problem) if problem.code() == Code::NotFound => Ok(None),

@@ -26,9 +26,10 @@ const PATH: &str = "/v1/documents/refused";
 const REASON_CHARS_MAX: usize = 500;
 
 pub(super) fn operations() -> Operations {
-    Operations::new()
-        .with(handler!(list), Guards::READ)
-        .with(handler!(report), Guards::closed_by(&[Feature::Documents]))
+    Operations::new().with(handler!(list), Guards::READ).with(
+        handler!(report),
+        Guards::closed_by(&[Feature::Documents]).since(ProtocolRange::BLOCKS),
+    )
 }
 
 /// The record of a refused file.
@@ -100,7 +101,7 @@ async fn list(
     caller: Caller<DOCUMENTS_READ>,
     Query(Read { query, consistency }): Query<Read<Listing>>,
 ) -> HttpResult {
-    let reader = caller.viewpoint(&app).await?.reader();
+    let reader = caller.viewpoint().reader();
     let selection = (Some(Refused::NAME), index(query.collection.as_ref(), reader.is_some()));
     let is_hidden = |record: &Record| {
         let Some(reader) = &reader else { return false };
@@ -164,12 +165,11 @@ impl FromShape for Report {
 #[utoipa::path(post, path = PATH, tag = "documents", operation_id = "documents_report_refused",
     responses((status = 200, description = "The list is changed", body = RefusedFilesChanged)))]
 async fn report(app: App, caller: Caller<DOCUMENTS_WRITE>, body: Json<Report>) -> HttpResult {
-    app.check_protocol(ProtocolRange::BLOCKS)?;
     let request = caller.idempotent_write(body.digests);
     let Report { collection, is_restricted, files } = body.value;
     let listed = files.iter().filter(|(_, reason)| reason.is_some()).count();
     let changed = RefusedFilesChanged { listed, removed: files.len() - listed };
-    let reader = caller.viewpoint(&app).await?.reader();
+    let reader = caller.viewpoint().reader();
     let is_limited = reader.is_some();
     if reader.is_some_and(|it| {
         it.reach.closes(collection.as_ref())

@@ -13,7 +13,6 @@ use protocol::id::DocumentId;
 use protocol::limits::BillingContext;
 use protocol::peer::ChangeRequest;
 use protocol::records::{self, Collection, RecordId, RecordKey};
-use protocol::versions::ProtocolRange;
 use web::admission::{Admitted, storing};
 use web::app::{App, CommittedWrite, ProposedChange};
 use web::auth::{Caller, DOCUMENTS_WRITE};
@@ -105,7 +104,7 @@ pub async fn required_version(
     conditions: &Conditions,
 ) -> Result<Option<u64>, Problem> {
     let now = async {
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         match stored_document(app, &viewpoint, id, Consistency::Linearizable).await {
             Err(problem) if problem.code() == Code::NotFound => Ok(None),
             found => Ok(Some(found?.0.version)),
@@ -134,7 +133,7 @@ pub async fn change_documents(
     );
     let demand = storing(change.bytes());
     let is_dry_run = matches!(change, Change::Redline { is_dry_run: true, .. });
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let change = match viewpoint.user() {
         Some(user) => Change::ByUser(Box::new(user.clone()), Box::new(change)),
         None => change,
@@ -261,7 +260,6 @@ pub(super) async fn values<C: Collection>(
     query: records::Query,
     consistency: Consistency,
 ) -> Result<Values<C>, Problem> {
-    app.check_protocol(ProtocolRange::RECORDS)?;
     let Fetched { value: page, served, .. } =
         app.fetch_with(reads::records(tenant, query), consistency).await?;
     let values = page.records.iter().map(|(_, record)| record.value()).collect::<Result<_, _>>();

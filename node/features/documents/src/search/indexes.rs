@@ -41,7 +41,7 @@ async fn list(
     app: App,
     caller: Caller<DOCUMENTS_READ>,
 ) -> Result<axum::Json<List<IndexStatus>>, Problem> {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     Ok(axum::Json(List::new(status(&app, &viewpoint).await?, None)))
 }
 
@@ -105,7 +105,7 @@ async fn start(
     chosen: Option<(String, Encoder)>,
     write: &IdempotentWrite,
 ) -> HttpResult {
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let decide = || async {
         let (now, read) =
             app.find::<Generations>(caller.tenant, Generations::record().key).await?.unzip();

@@ -15,7 +15,6 @@ use protocol::codec;
 use protocol::documents::Unit;
 use protocol::documents::search::{Lookup, Match, Scope};
 use protocol::id::DocumentId;
-use protocol::versions::ProtocolRange;
 use search::IsLate;
 use search::query::Syntax;
 use web::app::App;
@@ -146,7 +145,7 @@ async fn respond(
     within: Result<Option<DocumentId>, Problem>,
     Paged(find, page): Paged,
 ) -> HttpResult {
-    let viewpoint = &caller.viewpoint(app).await?;
+    let viewpoint = &caller.viewpoint();
     let cursors = app.cursors()?;
     let scope = viewpoint.tenant.to_string();
     let list = format!("search {:?}", within.as_ref().ok());
@@ -266,9 +265,6 @@ impl Find {
         ranks: Range<usize>,
     ) -> Result<(Vec<Match>, Served), Problem> {
         let is_boolean = matches!(self.syntax, Syntax::Boolean);
-        if is_boolean {
-            app.check_protocol(ProtocolRange::DOCUMENT_TOOLS)?;
-        }
         let lookup = Lookup::Words { query: self.text.clone(), is_boolean, ranks };
         match scopes::look_up(app, viewpoint, scope, lookup).await? {
             (SearchResponse::Documents(documents), served) => Ok((documents, served)),

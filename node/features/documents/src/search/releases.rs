@@ -66,7 +66,7 @@ async fn list(
         ascending: page.order == Order::Ascending,
         limit: page.limit.min(PASSAGES_MAX),
     };
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let (response, served) =
         scopes::look_up(&app, &viewpoint, scope.clone(), Lookup::Marked(part)).await?;
     let SearchResponse::Passages(found) = response else { return Err(internal(())) };
@@ -123,7 +123,7 @@ async fn release(
     path: Named,
     body: Json<Decision>,
 ) -> HttpResult {
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     // The user who has planted an attack must not release it.
     viewpoint.check_unlimited()?;
     let id = key(path)?;

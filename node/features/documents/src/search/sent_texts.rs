@@ -11,6 +11,7 @@ use base::grant::Grant;
 use protocol::Name;
 use protocol::documents::search::{DEFAULT_ENCODER, Encoder};
 use protocol::prices::Meter;
+use protocol::records::Write;
 use protocol::usage::{Cached, Command};
 use search::answer::reading::probability;
 use tracing::warn;
@@ -132,6 +133,7 @@ pub async fn rerank(
 ) -> Result<(CommittedWrite, Vec<f32>), Problem> {
     let reranker = pairs::reranker(app).await?;
     let logits = Pairs::new(app, grant).rank(reranker, question, texts).await?;
-    let written = app.transact(caller, Vec::new(), app.metered(Meter::Searches), write).await?;
+    let written =
+        app.transact(caller, Vec::new(), vec![Write::Meter(Meter::Searches, 1)], write).await?;
     Ok((written, logits.into_iter().map(probability).collect()))
 }

@@ -15,7 +15,6 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::id::FileId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TaskSpec};
 use protocol::models::ModelId;
-use protocol::versions::ProtocolRange;
 use protocol::{JobId, windows};
 use web::app::App;
 use web::error::{Code, Outcome, Problem};
@@ -80,7 +79,6 @@ impl Inputs {
         mut tasks: Tasks<'a>,
         kind: JobType,
     ) -> Result<(Tasks<'a>, ReadFiles), Problem> {
-        tasks.app.check_protocol(ProtocolRange::WORKLOADS)?;
         tasks.expected = self.ids.len();
         tasks.anonymize.clone_from(&self.anonymize);
         let with_hidden = matches!(kind, JobType::Scan | JobType::Anonymize);

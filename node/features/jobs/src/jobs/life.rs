@@ -5,7 +5,6 @@ use api::records::DeletedRecord;
 use axum::http::StatusCode;
 use base::grant::Grant;
 use protocol::jobs::{Command, Job, RetrySpec, TaskResult, TaskSpec, TaskState};
-use protocol::versions::ProtocolRange;
 use protocol::{JobId, Reply, windows};
 use web::admission::{Admitted, storing};
 use web::app::App;
@@ -80,7 +79,6 @@ async fn change(
     let Segments((job,)) = path?;
     let tenant = caller.tenant;
     copies::check_control(app, caller, job).await?;
-    app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let command = protocol::Command::Job(tenant, command(job));
     let written = app.propose(tenant, command, write, None, StatusCode::OK).await?.written()?;
     let Reply::Job(job) = written.reply.clone() else { return Err(Problem::new(Code::Internal)) };
@@ -98,7 +96,6 @@ pub(super) async fn delete(app: App, caller: Caller<JOBS_WRITE>, path: Named) ->
     let write = caller.idempotent_write(BodyDigests::of_nothing());
     let Segments((job,)) = path?;
     copies::check_control(&app, &caller, job).await?;
-    app.check_protocol(ProtocolRange::ADMISSION)?;
     let command = protocol::Command::Job(caller.tenant, Command::Delete { job });
     let written =
         app.propose(caller.tenant, command, &write, None, StatusCode::OK).await?.written()?;
@@ -121,7 +118,6 @@ pub(super) async fn retry(
     let write = caller.idempotent_write(body.digests);
     let Segments((of,)) = path?;
     copies::check_control(&app, &caller, of).await?;
-    app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let job = app.fetch(reads::job(caller.tenant, of)).await?.value;
     closed::check(caller.key(), closed::needs_of_job(job.lifecycle.profile()))?;
     let may_be_retried =
@@ -191,7 +187,6 @@ async fn failed_of(
     responses((status = 200, description = "As the owner of the tenant's shard sees it",
         body = api::jobs::Queue)))]
 pub(super) async fn queue(app: App, caller: Caller<JOBS_READ>) -> HttpResult {
-    app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
     let fetched = app.fetch(reads::queue(caller.tenant)).await?;
     Ok(fetched.render(|queue, group| api::jobs::Queue {
         documents_waiting: queue.documents,

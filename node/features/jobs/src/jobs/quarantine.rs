@@ -10,7 +10,6 @@ use inference::QUARANTINE_AT;
 use protocol::jobs::Blob;
 use protocol::records::timers::Timer;
 use protocol::records::{self, Collection, IndexEntry, RecordId, RecordKey, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{Digest, JobId, Reply, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::app::App;
@@ -224,7 +223,6 @@ type Rows = Vec<(u32, api::quarantine::QuarantinedDocument)>;
 
 /// All quarantined documents of a job with their reviews.
 async fn reviewed(app: &App, tenant: TenantId, job: JobId) -> Result<(Rows, Served), Problem> {
-    app.check_protocol(ProtocolRange::RECORDS)?;
     let (mut rows, served) =
         results(app, tenant, job, |result| result.quarantine == Some(true)).await?;
     let mut by_id: BTreeMap<_, _> =

@@ -14,7 +14,6 @@ use protocol::admission::Demand;
 use protocol::jobs::{Command, Job, JobProfile, JobSpec, JobType, TaskSpec};
 use protocol::limits::BillingContext;
 use protocol::records::{Admission, Transaction};
-use protocol::versions::ProtocolRange;
 use protocol::{JobId, Name, Reply, TenantId};
 use web::admission::Admitted;
 use web::app::{App, CommittedWrite};
@@ -38,7 +37,6 @@ mod checks;
 
 pub use body::callback_url;
 pub(crate) use body::unread_parts;
-pub(super) use checks::check_type;
 use checks::{check_profile, runs_model};
 
 /// Body of `POST /v1/jobs`.
@@ -157,10 +155,6 @@ impl Submit {
             None if self.model.is_none() && !runs_model(self.profile.kind) => None,
             None => model_choice::chosen(app, tenant, self.model.as_ref()).await?,
         };
-        if !self.spec.is_plain() {
-            app.check_protocol(ProtocolRange::JOB_LIFECYCLE)?;
-        }
-        check_type(app, self.profile.kind)?;
         check_profile(app, &self.profile, &self.spec, &self.documents).await?;
         Ok(self)
     }
@@ -191,7 +185,7 @@ impl Submit {
             |documents| task_size(app, &spec, documents).min(profile.kind.task_documents_max());
         let of_plan = caller.key().and_then(|key| key.tenant.limits().max_documents);
         let tasks = Tasks::new(app, grant, of_plan, &size).timed(spec.model);
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let (read, files) = inputs.read_all(&viewpoint, tasks, profile.kind).await?;
         let demand =
             Demand { payer: caller.payer(), units: read.units(), bytes: read.bytes(), ..demand };
@@ -218,16 +212,10 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// The submission, as the newest command that all nodes know.
-    pub fn command(self, app: &App, id: JobId, billing: BillingContext) -> Command {
+    /// The command that submits the job.
+    pub fn command(self, id: JobId, billing: BillingContext) -> Command {
         let Self { profile, spec, tasks, .. } = self;
-        if app.check_protocol(ProtocolRange::JOB_DETAILS).is_ok() {
-            Command::EnqueueWithDetails { id, profile, spec, tasks, billing }
-        } else if spec.is_plain() {
-            Command::Submit { id, priority: spec.priority, tasks, billing }
-        } else {
-            Command::Enqueue { id, spec, tasks, billing }
-        }
+        Command::EnqueueWithDetails { id, profile, spec, tasks, billing }
     }
 
     /// Submits the job as a request of the caller, and completes its files. The reply is [`Reply::Job`].
@@ -245,7 +233,7 @@ impl Prepared {
         let unique_key = self.unique_key.take();
         let inline = std::mem::take(&mut self.inline);
         let tenant = caller.tenant;
-        let command = self.command(app, id, billing);
+        let command = self.command(id, billing);
         let written = if let Some(key) = unique_key {
             let main = Transaction { admission: Admission::Job(command), ..main };
             key.commit(app, tenant, id, (main, &contents), write).await

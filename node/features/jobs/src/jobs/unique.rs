@@ -6,7 +6,6 @@
 use axum::http::StatusCode;
 use futures::future::try_join_all;
 use protocol::records::{Check, Collection, Query, RecordId, RecordKey, Transaction, Write};
-use protocol::versions::ProtocolRange;
 use protocol::{Command, Digest, JobId, TenantId};
 use serde::{Deserialize, Serialize};
 use web::app::{App, CommittedWrite};
@@ -54,7 +53,6 @@ impl UniqueKey {
 
     /// The version of the key's record, 0 without one; 409 while its job is unfinished.
     pub(super) async fn check_free(&self, app: &App, tenant: TenantId) -> Result<u64, Problem> {
-        app.check_protocol(ProtocolRange::WORKLOADS)?;
         let Some((last, version)) = app.find::<UniqueJob>(tenant, self.0.clone()).await? else {
             return Ok(0);
         };

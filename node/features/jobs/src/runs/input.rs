@@ -119,7 +119,7 @@ impl NewInput {
             // The text that is scanned is the text that is stored, so hidden text is read for neither.
             let extracts = pipeline.first_steps().all(|step| step.kind == StepType::Extract);
             let read_as = if extracts { JobType::Extract } else { JobType::Embed };
-            (tasks, _) = files.read_all(&caller.viewpoint(app).await?, tasks, read_as).await?;
+            (tasks, _) = files.read_all(&caller.viewpoint(), tasks, read_as).await?;
         }
         let demand = Demand { payer: caller.payer(), ..storing(tasks.bytes()) };
         let parts = tasks.store(app.grant(caller.tenant, demand).await?).await?;

@@ -4,7 +4,6 @@ use api::records::Resource as _;
 use api::schedules::ScheduleRun;
 use axum::http::StatusCode;
 use protocol::Time;
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
 use web::error::{HttpResult, Problem};
@@ -84,14 +83,13 @@ pub(super) async fn backfill(
     path: Keyed,
     body: Json<Backfill>,
 ) -> HttpResult {
-    app.check_protocol(ProtocolRange::FEED)?;
     let write = caller.idempotent_write(body.digests);
     let key = key(path)?;
     let request = body.value;
     let decide = || async {
         let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
         let (mut stored, version) = found.ok_or_else(Problem::not_found)?;
-        check_caller(&app, &caller, &stored.routine).await?;
+        check_caller(&caller, &stored.routine)?;
         let history = Stored::entries(&app, caller.tenant, key.clone()).await?;
         let ticks = request.ticks(&stored, &history)?;
         let waiting = &mut stored.routine.backfill;

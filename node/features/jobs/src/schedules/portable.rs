@@ -7,7 +7,6 @@ use protocol::Name;
 use protocol::id::ScheduleId;
 use protocol::jobs::{JOB_DOCUMENTS_MAX, JobType, TASK_ATTEMPTS_MAX, TaskSpec};
 use protocol::models::Task;
-use protocol::versions::ProtocolRange;
 use web::error::Problem;
 use web::portable::{ImportContext, Kind, invalid, require};
 
@@ -41,7 +40,6 @@ fn check(stored: &mut Stored, import: &mut ImportContext<'_>) -> Result<(), Prob
     *last_run = None;
     require(is_valid(timetable), "timetable")?;
     if pipeline.is_some() {
-        import.app.check_protocol(ProtocolRange::FEED)?;
         // The jobs of a run are charged by their own documents.
         import.content(|_, content| require(task_lines::read(content).is_ok(), "tasks"));
         return Ok(());

@@ -94,7 +94,7 @@ pub(super) async fn update(
         if let Some(prepared) = &prepared {
             replace_work(&mut stored.routine, prepared.clone());
         }
-        check_caller(&app, &caller, &stored.routine).await?;
+        check_caller(&caller, &stored.routine)?;
         stored.bill_to(&caller);
         let mut transaction = Transaction { checks: checks.clone(), ..Transaction::default() };
         transaction.replace(&stored, version).map_err(internal)?;
@@ -113,7 +113,7 @@ async fn find(
 ) -> Result<(Stored, u64), Problem> {
     let found = app.find::<Stored>(caller.tenant, key.clone()).await?;
     let (stored, version) = found.ok_or_else(Problem::not_found)?;
-    check_right(app, caller, &stored.routine).await?;
+    check_right(caller, &stored.routine)?;
     Ok((stored, version))
 }
 

@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use base::grant::Grant;
 use protocol::jobs::{JobProfile, JobSpec};
 use protocol::records::RecordKey;
-use protocol::versions::ProtocolRange;
 use web::app::App;
 use web::auth::{Caller, JOBS_WRITE};
 use web::error::Problem;
@@ -92,9 +91,8 @@ impl Work {
                 Ok(Schedule { profile, spec, tasks, ..schedule })
             }
             Self::Pipeline(name, input) => {
-                app.check_protocol(ProtocolRange::FEED)?;
                 schedule.pipeline = Some((name.clone(), input.kind()));
-                check_caller(app, caller, &schedule).await?;
+                check_caller(caller, &schedule)?;
                 let found = app.find::<Pipeline>(caller.tenant, name).await?;
                 let (pipeline, _) =
                     found.ok_or_else(|| Problem::invalid("/pipeline", "names no pipeline"))?;

@@ -9,7 +9,6 @@ use protocol::id::FileId;
 use protocol::records::{
     self, Admission, Check, Collection as _, RecordId, RecordKey, Transaction, Write,
 };
-use protocol::versions::ProtocolRange;
 use protocol::{Command, Digest, JobId, TenantId, Time};
 use serde::{Deserialize, Serialize};
 use web::admission::{Admitted, storing};
@@ -144,7 +143,6 @@ pub(super) async fn announce(
     let write = caller.idempotent_write(body.digests);
     let tenant = caller.tenant;
     caller.check_size(0, body.value.sizes.iter().copied().max().unwrap_or_default())?;
-    app.check_protocol(ProtocolRange::WORKLOADS)?;
     let demand = storing(body.value.count as u64 * RECORD_BYTES);
     let (written, upload) = match caller.admit(&app, &write, demand).await? {
         Admitted::Repeated(first) => (*first, None),
@@ -180,7 +178,7 @@ impl Announcement {
         app: &App,
         caller: &Caller<DOCUMENTS_WRITE>,
     ) -> Result<(Decided, Changes), Problem> {
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let lookups = (0..self.count).map(|number| earlier(app, &viewpoint, self.expected(number)));
         let found: Vec<_> =
             futures::stream::iter(lookups).buffered(LOOKUPS_AT_ONCE).try_collect().await?;

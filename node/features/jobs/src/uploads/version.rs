@@ -153,10 +153,7 @@ async fn keep(
     let checked = content.clone();
     let is_docx =
         compute(size, move || formats::is_docx(Cursor::new(checked))).await.map_err(internal)?;
-    if app
-        .check_protocol(if is_docx { ProtocolRange::DOCUMENT_TOOLS } else { ProtocolRange::BLOCKS })
-        .is_err()
-    {
+    if !is_docx && app.check_protocol(ProtocolRange::BLOCKS).is_err() {
         return refuse("an upgrade is in progress");
     }
     let blob = app.system.blobs.put(grant, content).await?;

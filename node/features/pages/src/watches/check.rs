@@ -86,7 +86,7 @@ impl Routine for Watch {
             }
             record.routine.progress.is_admitted = true;
             let admission = Admission::Request { billing: record.billing(), units: 1 };
-            let page = step.app.metered(protocol::prices::Meter::Pages);
+            let page = vec![Write::Meter(protocol::prices::Meter::Pages, 1)];
             let Err(refusal) = step.commit(&record, admission, page).await? else {
                 return Ok(());
             };

@@ -129,8 +129,7 @@ impl Workload for Crawl {
         if documents.iter().filter_map(Rules::of).any(|rules| rules.frames) {
             return ProtocolRange::SITES;
         }
-        let has_sitemaps = documents.iter().any(Rules::has_sitemaps);
-        if has_sitemaps { ProtocolRange::ADMISSION } else { ProtocolRange::WORKLOADS }
+        ProtocolRange::OLDEST_SERVED
     }
 
     fn run<'a>(

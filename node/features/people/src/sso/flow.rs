@@ -9,7 +9,6 @@ use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use base::clock;
 use protocol::TenantId;
-use protocol::versions::ProtocolRange;
 use url::{Url, form_urlencoded};
 use web::app::App;
 use web::context::Context;
@@ -122,7 +121,6 @@ async fn callback(
 }
 
 async fn begin(app: &App, context: &Context, named: &str) -> HttpResult {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     let tenant = match TenantId::parse(named) {
         Ok(tenant) => tenant,
         Err(_) => web::domains::find(app, named).await?.ok_or_else(Problem::not_found)?,
@@ -157,7 +155,6 @@ struct Finished {
 }
 
 async fn finish(app: &App, context: &Context, callback: Callback) -> Result<Finished, Problem> {
-    app.check_protocol(ProtocolRange::PEOPLE)?;
     let sign_in = SignIn::of_state(&app.pepper()?, &callback.state, clock::now());
     let sign_in =
         sign_in.ok_or_else(|| refusal("the state is unknown or has expired: sign in again"))?;

@@ -26,7 +26,7 @@ pub(super) fn operations() -> Operations {
     // The limits refuse a suspended tenant every change that is no revocation.
     Operations::new()
         .with(handler!(get), Guards::READ.while_suspended())
-        .with(handler!(put), Guards::WRITE.while_suspended())
+        .with(handler!(put), Guards::WRITE.while_suspended().since(ProtocolRange::TEAMS))
 }
 
 /// Whether a collection is restricted, and its grants
@@ -39,7 +39,7 @@ async fn get(
     path: Keyed,
     conditions: Conditions,
 ) -> HttpResult {
-    check_reader(&app, &caller).await?;
+    check_reader(&caller)?;
     let (policy, _) = read(&app, caller.tenant, key(path)?).await?;
     let shown = show_access(&app, caller.tenant, policy.access).await?;
     conditions.select(axum::Json(&shown).into_response(), shown.version)
@@ -60,7 +60,6 @@ async fn put(
     let write = caller.idempotent_write(body.digests);
     let tenant = caller.tenant;
     let name = key(path)?;
-    app.check_protocol(ProtocolRange::TEAMS)?;
     let decide = || async {
         let (before, version) = read(&app, tenant, name.clone()).await?;
         let mut policy = Policy {

@@ -48,7 +48,7 @@ pub(super) async fn preview(
     let request = eraser.or_missing_scope(body)?.value;
     let Redliner(caller) = eraser;
     let tenant = caller.tenant;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     let held = app.all_records::<Policy>(tenant, Some(Policy::held())).await?;
     let held = held.into_iter().map(|(policy, _)| policy.name).collect();
     let mut survey = Survey { app: &app, tenant, held, found: ErasurePreview::default() };

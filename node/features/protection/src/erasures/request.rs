@@ -52,7 +52,7 @@ impl Request {
         app: &App,
         caller: &Caller<DOCUMENTS_WRITE>,
     ) -> Result<(Transaction, api::erasures::Erasure), Problem> {
-        let viewpoint = caller.viewpoint(app).await?;
+        let viewpoint = caller.viewpoint();
         let mut transaction = Transaction::default();
         let mut erasure = Erasure {
             id: RecordKey::of_id(format!(

@@ -177,9 +177,6 @@ impl History<'_> {
         let source = self.source;
         let tenant = source.tenant();
         let mut after = None;
-        if source.app.check_protocol(ProtocolRange::BILLING).is_err() {
-            return Ok(());
-        }
         let credits = source.read(|| reads::billing(tenant, Query::Credits)).await?;
         if let Report::Credits { credits, at, .. } = credits {
             self.lines("credits", credits.into_iter().map(|it| Credit::of(it, at)).collect())

@@ -72,7 +72,7 @@ impl Thread {
     ) -> Result<(CommittedWrite, RecordKey), Problem> {
         let conversation = Conversation {
             name: RecordKey::of_id(base::clock::new_id()),
-            user: caller.viewpoint(app).await?.user_id(),
+            user: caller.viewpoint().user_id(),
             title,
             turns: app.system.blobs.put_json(grant, &Vec::<Turn>::new()).await?,
             until: base::clock::now().plus_ms(KEPT_MS),
@@ -90,7 +90,7 @@ impl Thread {
         title: &str,
         write: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
-        let key = key_of(caller.viewpoint(app).await?.user_id().as_ref(), name);
+        let key = key_of(caller.viewpoint().user_id().as_ref(), name);
         let decide = || async {
             let found = app.find::<Conversation>(caller.tenant, key.clone()).await?;
             let (stored, version) = found.ok_or_else(Problem::not_found)?;
@@ -108,7 +108,7 @@ impl Thread {
         name: &RecordKey,
         write: &IdempotentWrite,
     ) -> Result<CommittedWrite, Problem> {
-        let user = caller.viewpoint(app).await?.user_id();
+        let user = caller.viewpoint().user_id();
         let id = RecordId::of::<Conversation>(key_of(user.as_ref(), name));
         let checks = vec![(id.clone(), Check::Exists)];
         app.transact(caller, checks, vec![Write::Delete(id)], write).await

@@ -48,7 +48,7 @@ async fn find(
     Query(query): Query<PeopleQuery>,
 ) -> HttpResult {
     let id = key(path)?;
-    let viewpoint = caller.viewpoint(&app).await?;
+    let viewpoint = caller.viewpoint();
     changeable(&app, &viewpoint, id).await?;
     let may_browse = caller.scopes().has(Scope::DocumentsWrite);
     let mut matches = Matches { text: query.text, may_browse, found: Vec::new() };

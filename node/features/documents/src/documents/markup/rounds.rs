@@ -48,8 +48,7 @@ pub(super) async fn compare(
         return Err(Problem::invalid("/base_version", "is later than the current version"));
     }
     let handling = Handling { keeps_file: true, ocr: Ocr::Off };
-    let read =
-        file_text(app, &caller.viewpoint(app).await?, grant, &asked.file_id, handling).await?;
+    let read = file_text(app, &caller.viewpoint(), grant, &asked.file_id, handling).await?;
     caller.check_size(1, read.text.len() as u64)?;
     let theirs = read.origin.file.filter(|file| !file.is_other_format);
     let theirs = theirs
@@ -206,7 +205,7 @@ async fn editable(
     caller: &Caller<DOCUMENTS_WRITE>,
     id: DocumentId,
 ) -> Result<Document, Problem> {
-    let viewpoint = caller.viewpoint(app).await?;
+    let viewpoint = caller.viewpoint();
     let (document, _) = stored_document(app, &viewpoint, id, Consistency::Linearizable).await?;
     document.check(viewpoint.user(), Action::Edit).map_err(denied)?;
     Ok(document)
