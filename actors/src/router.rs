@@ -177,7 +177,7 @@ impl Router {
         {
             return routed;
         }
-        let deadline = Instant::now() + FIND_TIMEOUT;
+        let deadline = Instant::now() + raft::failpoint::stretched(FIND_TIMEOUT);
         // Owners do not talk to a removed node.
         let given_up = || Instant::now() >= deadline || self.inner.host.is_removed();
         let mut hint = None;

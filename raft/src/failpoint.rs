@@ -2,10 +2,12 @@
 //!
 //! They are set with `SKEP_FAILPOINTS=name=abort,other=stop,third=full` in the environment of a node. Unknown
 //! names have no effect. `clock=FILE` moves the clocks of the node ahead by the milliseconds in that file.
+//! `shards=N` and `patience=N` make the cluster of a test small and patient.
 //! Without the variable a failpoint costs one relaxed load.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,6 +34,8 @@ enum Action {
     Full,
     /// A feature is not used, as in a cluster with an earlier release.
     Off,
+    /// A value that replaces or multiplies a constant.
+    Number(NonZeroU32),
     /// The clocks are ahead by the milliseconds in the file. They never go back, also if it cannot be read.
     Ahead { file: PathBuf, highest_ms: AtomicU64 },
 }
@@ -46,7 +50,7 @@ pub fn arm(list: &str) -> Vec<String> {
             "stop" => Action::Stop(AtomicBool::new(false)),
             "full" => Action::Full,
             "off" => Action::Off,
-            _ => return None,
+            number => Action::Number(number.parse().ok()?),
         };
         Some((name.to_owned(), action))
     };
@@ -71,7 +75,10 @@ pub fn hit(name: &str) {
             // A process may always signal itself.
             let _ = kill_process(getpid(), Signal::STOP);
         }
-        Some(Action::Stop(_) | Action::Full | Action::Off | Action::Ahead { .. }) | None => {}
+        Some(
+            Action::Stop(_) | Action::Full | Action::Off | Action::Number(_) | Action::Ahead { .. },
+        )
+        | None => {}
     }
 }
 
@@ -79,7 +86,14 @@ pub fn hit(name: &str) {
 pub fn write(name: &str) -> io::Result<()> {
     match action_at(name) {
         Some(Action::Full) => Err(rustix::io::Errno::NOSPC.into()),
-        Some(Action::Abort | Action::Stop(_) | Action::Off | Action::Ahead { .. }) | None => Ok(()),
+        Some(
+            Action::Abort
+            | Action::Stop(_)
+            | Action::Off
+            | Action::Number(_)
+            | Action::Ahead { .. },
+        )
+        | None => Ok(()),
     }
 }
 
@@ -96,6 +110,19 @@ pub fn clock_ahead() -> Duration {
     let read = std::fs::read_to_string(file).ok().and_then(|text| text.trim().parse().ok());
     let ms = read.unwrap_or(0);
     Duration::from_millis(highest_ms.fetch_max(ms, Ordering::Relaxed).max(ms))
+}
+
+/// A time limit after which a peer counts as silent, multiplied by `patience`. In a test that injects no fault, a peer is
+/// silent only because the machine is busy.
+#[must_use]
+pub fn stretched(limit: Duration) -> Duration {
+    limit * number("patience").unwrap_or(1)
+}
+
+/// The number that a test has set.
+pub(crate) fn number(name: &str) -> Option<u32> {
+    let Some(Action::Number(number)) = action_at(name) else { return None };
+    Some(number.get())
 }
 
 fn action_at(name: &str) -> Option<&'static Action> {

@@ -19,6 +19,7 @@ use crate::apply::{SharedState, StateView};
 use crate::boxed;
 use crate::checkpoint::checkpointer::{CheckpointStats, Checkpointer};
 use crate::checkpoint::{Checkpoint, Reader};
+use crate::failpoint::stretched;
 use crate::leader_contact::LeaderContact;
 use crate::proposer::Proposer;
 use crate::types::Raft;
@@ -343,8 +344,10 @@ impl Group {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let alone = metrics.membership_config.voter_ids().count() == 1;
-        let acked =
-            metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < ANSWER_AGE_MAX);
+        let acked = metrics
+            .last_quorum_acked
+            .as_ref()
+            .is_some_and(|at| at.elapsed() < stretched(ANSWER_AGE_MAX));
         metrics.state == ServerState::Leader && (alone || acked)
     }
 
@@ -408,7 +411,7 @@ impl Group {
         };
         let is_answering = |replica: u64| {
             let at = metrics.heartbeat.as_ref().and_then(|all| all.get(&replica)?.as_ref());
-            at.is_some_and(|at| at.elapsed() < ANSWER_AGE_MAX)
+            at.is_some_and(|at| at.elapsed() < stretched(ANSWER_AGE_MAX))
         };
         let view = |(&replica, member): (&u64, &crate::types::Member)| MemberView {
             replica: ReplicaId(replica),

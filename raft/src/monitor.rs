@@ -12,6 +12,7 @@ use protocol::versions::ProtocolRange;
 use protocol::{GroupId, NodeId, codec};
 use tokio::time::{Instant, timeout};
 
+use crate::failpoint::stretched;
 use crate::faults::{self, FaultKind};
 use crate::group::Group;
 use crate::health::Report;
@@ -129,15 +130,16 @@ impl Monitor {
     fn observe(&mut self) -> Report {
         let others = self.others();
         self.silent.retain(|node, _| others.contains(node));
-        let is_late =
-            |node: &NodeId| self.silent.get(node).is_some_and(|(since, _)| since.elapsed() > LATE);
+        let is_late = |node: &NodeId| {
+            self.silent.get(node).is_some_and(|(since, _)| since.elapsed() > stretched(LATE))
+        };
         let is_reached = |node: &&NodeId| !is_late(node) && self.peers.is_connected(**node);
         let reached: BTreeSet<NodeId> = others.iter().filter(is_reached).copied().collect();
         let groups = self.host.groups();
         Report {
             unreached: others.iter().copied().filter(|node| !reached.contains(node)).collect(),
             reached,
-            is_stalled: longest_write() > LATE,
+            is_stalled: longest_write() > stretched(LATE),
             sync_ms: syncs::LOG.median().map(|took| took.as_millis() as u64),
             has_wrong_clock: self.peers.has_wrong_clock(),
             leads: groups.iter().filter(|group| group.is_owner()).map(Group::id).collect(),
@@ -154,7 +156,9 @@ impl Monitor {
         let mut state = health.state();
         // A report from before a silence does not show that its node still runs.
         let is_outdated = |node: &NodeId, at: &Instant| {
-            self.silent.get(node).is_some_and(|(since, _)| at < since && since.elapsed() > LATE)
+            self.silent
+                .get(node)
+                .is_some_and(|(since, _)| at < since && since.elapsed() > stretched(LATE))
         };
         state.peers.retain(|node, (_, at)| at.elapsed() < age_max && !is_outdated(node, at));
         let has_started =
@@ -188,7 +192,8 @@ impl Monitor {
         let near = reports.values().filter(|report| report.reached.contains(&self.host.node()));
         let led: BTreeSet<&GroupId> = near.flat_map(|report| &report.leads).collect();
         let is_stuck = |group: &&Group| {
-            let is_deaf = !group.is_owner() && group.since_leader_contact() > LEADER_SILENCE_MAX;
+            let is_deaf =
+                !group.is_owner() && group.since_leader_contact() > stretched(LEADER_SILENCE_MAX);
             (is_deaf && led.contains(&group.id())) || group.applied() < group.committed()
         };
         let groups = self.host.groups();

@@ -26,6 +26,7 @@ use crate::checkpoint::checkpointer::{self, CheckpointStats, Checkpointer, Purge
 use crate::checkpoint::staging::IncomingSnapshots;
 use crate::checkpoint::stream::SendLimiter;
 use crate::checkpoint::{Checkpoint, CheckpointError, FileOptions};
+use crate::failpoint;
 use crate::group::{Group, LocalNode};
 use crate::health::Health;
 use crate::leader_contact::LeaderContact;
@@ -59,6 +60,9 @@ pub use votes::Votes;
 
 /// Interval between two heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_millis(200);
+/// openraft discards a later answer to a heartbeat. It takes this limit from its `heartbeat_interval`, which must stay a
+/// sixth below [`ELECTION_MIN`]; the heartbeats themselves are sent by [`heartbeats`].
+pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(400);
 /// Shortest time without contact to its leader after which a follower starts an election.
 pub const ELECTION_MIN: Duration = Duration::from_millis(600);
 /// Leader lease, and the time for which a restarted node refuses to vote.
@@ -269,7 +273,7 @@ impl NodeHost {
             (None, _) => {
                 self.discard_state(group).await?;
                 log.host(replica.0).await?;
-                crate::failpoint::hit("host-noted");
+                failpoint::hit("host-noted");
             }
         }
         self.run(group, replica).await
@@ -377,7 +381,7 @@ impl NodeHost {
     ) -> Result<(), HostError> {
         // The last shard is created first, so a repetition keeps the number of the first attempt.
         let begun = self.groups().last().map(|group| group.id().0.max(SHARDS));
-        let shards = begun.unwrap_or(shards);
+        let shards = failpoint::number("shards").or(begun).unwrap_or(shards);
         for number in (0..=shards).rev() {
             let replica = ReplicaId(u64::from(number) + 1);
             let group = self.host(GroupId(number), replica).await?;
@@ -440,9 +444,9 @@ fn readable(log: &Log, group: GroupId) -> Result<(), HostError> {
 fn config(keep_entries: u64) -> Result<Config, openraft::ConfigError> {
     Config {
         cluster_name: "skep".to_owned(),
-        heartbeat_interval: HEARTBEAT.as_millis() as u64,
-        election_timeout_min: ELECTION_MIN.as_millis() as u64,
-        election_timeout_max: ELECTION_MAX.as_millis() as u64,
+        heartbeat_interval: failpoint::stretched(HEARTBEAT_TIMEOUT).as_millis() as u64,
+        election_timeout_min: failpoint::stretched(ELECTION_MIN).as_millis() as u64,
+        election_timeout_max: failpoint::stretched(ELECTION_MAX).as_millis() as u64,
         enable_pre_vote: Some(true),
         // A restarted leader has no lease, so it must be elected again.
         enable_leader_restore: Some(false),

@@ -60,6 +60,7 @@ mod moving_in;
 mod openapi;
 mod ops;
 mod paged;
+mod pauses;
 mod payments;
 mod people;
 mod pipelines;

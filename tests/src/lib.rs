@@ -34,6 +34,11 @@ pub const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Longest wait for the digests of all replicas.
 pub const DIGESTS_WITHIN: Duration = Duration::from_secs(30);
 
+/// Shards of a cluster whose options do not set `cluster.shards`. Each shard makes the start of a cluster longer.
+const SHARDS: usize = 4;
+/// See [`Options::patient`].
+const PATIENCE: u32 = 5;
+
 const SHARED: &str = "other tests use these nodes; a test that stops one needs nodes of its own";
 
 static STARTED: AtomicUsize = AtomicUsize::new(0);
@@ -57,6 +62,8 @@ pub struct Options {
     pub has_test_clock: bool,
     /// The test clock starts so far ahead.
     pub clock_ahead: Duration,
+    /// See [`Options::patient`].
+    pub is_patient: bool,
 }
 
 impl Options {
@@ -69,6 +76,24 @@ impl Options {
     pub fn with_test_clock(self) -> Options {
         Options { has_test_clock: true, ..self }.set("cluster.clock_jump_max_s=0")
     }
+
+    /// Lets the nodes wait five times as long for each other, so that a busy machine causes no election. It is for tests
+    /// that stop and cut no node.
+    pub fn patient(self) -> Options {
+        Options { is_patient: true, ..self }
+    }
+
+    fn failpoints(&self) -> Vec<String> {
+        let mut failpoints = Vec::new();
+        let mut words = self.settings.iter().chain(self.arguments.iter().flatten());
+        if !words.any(|word| word.starts_with("cluster.shards=") || word.starts_with("--shards")) {
+            failpoints.push(format!("shards={SHARDS}"));
+        }
+        if self.is_patient {
+            failpoints.push(format!("patience={PATIENCE}"));
+        }
+        failpoints
+    }
 }
 
 /// A running cluster with an operator key and a tenant without limits.
@@ -78,6 +103,7 @@ pub struct Cluster {
     inner: Arc<launch::Cluster>,
     /// The tenant of this handle, if it is not that of the launcher.
     tenant: Option<TenantKey>,
+    shards: usize,
     /// Dropped after the nodes and before the directory.
     disks: Vec<disks::SmallDisk>,
     directory: Option<tempfile::TempDir>,
@@ -141,18 +167,26 @@ impl Cluster {
         options: &Options,
     ) -> Result<Cluster> {
         STARTED.fetch_add(1, Ordering::Relaxed);
-        let mut cluster =
-            Cluster { inner: Arc::new(inner), tenant: None, disks, directory: Some(directory) };
-        let mut variables = options.variables.clone();
+        let mut cluster = Cluster {
+            inner: Arc::new(inner),
+            tenant: None,
+            shards: 0,
+            disks,
+            directory: Some(directory),
+        };
+        let mut failpoints = options.failpoints();
         if options.has_test_clock {
             std::fs::write(cluster.clock_file(), options.clock_ahead.as_millis().to_string())?;
-            let failpoint = format!("clock={}", cluster.clock_file().display());
-            variables.push(("SKEP_FAILPOINTS".to_owned(), failpoint));
+            failpoints.push(format!("clock={}", cluster.clock_file().display()));
         }
+        let mut variables = options.variables.clone();
+        variables.push(("SKEP_FAILPOINTS".to_owned(), failpoints.join(",")));
         for i in 0..cluster.len() {
             cluster.launcher().set_variables(i, variables.clone());
         }
         cluster.launcher().form().await?;
+        // The view lists the meta group too.
+        cluster.shards = cluster.inner.view().await?.shards.len() - 1;
         Ok(cluster)
     }
 
@@ -166,7 +200,13 @@ impl Cluster {
         };
         let made = self.admins()?.create_tenant(&new, &client::new_idempotency_key()).await?.body;
         let tenant = Some(TenantKey { id: made.id, api_key: made.api_key.context("no key")? });
-        Ok(Cluster { inner: Arc::clone(&self.inner), tenant, disks: Vec::new(), directory: None })
+        Ok(Cluster {
+            inner: Arc::clone(&self.inner),
+            tenant,
+            shards: self.shards,
+            disks: Vec::new(),
+            directory: None,
+        })
     }
 
     /// Fails if a node has ended.
@@ -212,6 +252,11 @@ impl Cluster {
 
     pub fn len(&self) -> usize {
         self.inner.len()
+    }
+
+    /// The number of shards at the start.
+    pub fn shards(&self) -> usize {
+        self.shards
     }
 
     pub fn is_empty(&self) -> bool {

@@ -75,7 +75,7 @@ async fn until_silent(sessions: &Sessions, gateway_state: &GatewayState, link: &
                     sessions.mark_up(link);
                 }
                 // A busy peer that answers calls is alive, even if probes wait behind the calls.
-                if answered || link.received_within(PROBE_DEADLINE) {
+                if answered || link.received_within(raft::failpoint::stretched(PROBE_DEADLINE)) {
                     misses = 0;
                 } else {
                     misses += 1;

@@ -5,6 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::LinearizerOption;
+use openraft::errors::RaftError;
 use openraft::raft::ReadPolicy;
 use protocol::{NodeId, codec};
 use tokio::time::Instant;
@@ -12,15 +14,11 @@ use tokio::time::Instant;
 use super::{Group, ReadError};
 use crate::apply::StateView;
 use crate::boxed;
+use crate::failpoint::stretched;
 use crate::network::{Class, Kind, Peers};
 
 /// Time limit of a linearizable read.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// For how long a linearizable read is retried after a majority did not answer, about the length of an
-/// election.
-const READ_RETRY_TIMEOUT: Duration = Duration::from_millis(600);
-/// Pause before each retry of a linearizable read.
-const READ_PAUSE: Duration = Duration::from_millis(25);
 /// A replica that needs longer for a read, or is further behind, leaves it to the owner.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(250);
 const AGE_MAX: Duration = Duration::from_secs(1);
@@ -42,28 +40,23 @@ impl Group {
     /// lower, because openraft publishes it later.
     pub(crate) async fn read_index(&self) -> Result<u64, ReadError> {
         let group = self.inner.id;
-        let began = Instant::now();
-        loop {
-            if self.inner.stopped.load(Ordering::Acquire) {
-                return Err(ReadError::NotLeader { group, leader: None });
+        if self.inner.stopped.load(Ordering::Acquire) {
+            return Err(ReadError::NotLeader { group, leader: None });
+        }
+        // By default openraft waits for one leader lease. On a busy machine, the first heartbeat that a majority
+        // answers in time may be a later one.
+        let timeout = stretched(READ_TIMEOUT);
+        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(timeout);
+        match tokio::time::timeout(timeout, self.inner.raft.ensure_linearizable(option)).await {
+            Ok(Ok(read)) if self.fence().is_open() => {
+                self.inner.leader_contact.record();
+                Ok(read.index())
             }
-            let read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-            match tokio::time::timeout_at(began + READ_TIMEOUT, read).await {
-                Ok(Ok(_)) if !self.fence().is_open() => return Err(ReadError::NoQuorum { group }),
-                Ok(Ok(read)) => {
-                    self.inner.leader_contact.record();
-                    return Ok(read.index());
-                }
-                Ok(Err(error)) if error.forward_to_leader().is_some() => {
-                    return Err(ReadError::NotLeader { group, leader: self.leader() });
-                }
-                // openraft gives followers only one heartbeat interval to answer, which may be too short on a busy
-                // machine.
-                Ok(Err(_)) if began.elapsed() < READ_RETRY_TIMEOUT => {
-                    tokio::time::sleep(READ_PAUSE).await
-                }
-                Ok(Err(_)) | Err(_) => return Err(ReadError::NoQuorum { group }),
+            Ok(Err(RaftError::Fatal(_))) => Err(ReadError::NotLeader { group, leader: None }),
+            Ok(Err(error)) if error.forward_to_leader().is_some() => {
+                Err(ReadError::NotLeader { group, leader: self.leader() })
             }
+            Ok(_) | Err(_) => Err(ReadError::NoQuorum { group }),
         }
     }
 

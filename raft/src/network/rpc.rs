@@ -27,8 +27,9 @@ use crate::types::{
     VoteRequest, VoteResponse,
 };
 
-/// Time limit of entries for another region. A large request needs several round trips on a connection that was idle.
-const FAR_APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit of entries, where openraft would allow that of a heartbeat. A follower that waits for its disk only gets
+/// slower if it is sent them again, and a large request to another region needs several round trips.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates clients for the other replicas of one group.
 #[derive(Debug, Clone)]
@@ -119,8 +120,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendRequest,
         option: RPCOption,
     ) -> Result<AppendResponse, RpcError> {
-        let is_far = self.class == Class::Log && self.network.peers.is_far(self.node);
-        let timeout = if is_far { FAR_APPEND_TIMEOUT } else { option.hard_ttl() };
+        let timeout = if self.class == Class::Log { APPEND_TIMEOUT } else { option.hard_ttl() };
         self.call(self.class, Kind::Append, &request, timeout).await
     }
 
