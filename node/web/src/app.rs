@@ -121,16 +121,10 @@ impl App {
         map.ok_or_else(|| Problem::new(Code::NotReady).detail("the cluster map is not known yet"))
     }
 
-    /// 503 while the cluster still uses an older protocol version than this one.
+    /// 503 while the cluster still uses an older protocol version than this one. It is for needs that depend on the
+    /// body or on stored data; a whole operation uses [`Guards::since`](crate::operations::Guards::since).
     pub fn check_protocol(&self, version: u16) -> Result<(), Problem> {
-        let active = self.map()?.protocol_version;
-        if active >= version {
-            return Ok(());
-        }
-        let detail = format!(
-            "protocol version {version} is needed, {active} is active: an upgrade is in progress"
-        );
-        Err(Problem::new(Code::NotReady).detail(detail).outcome(crate::error::Outcome::NotApplied))
+        crate::versions::check(Some(self.map()?.protocol_version), version)
     }
 
     /// Sends a request to the owner of a tenant's shard.
@@ -216,6 +210,7 @@ impl App {
 }
 
 /// The problem for a request that no owner answered.
+#[track_caller]
 pub fn unanswered(error: &OwnerError) -> Problem {
     use crate::error::Outcome;
     let problem = match error {

@@ -30,18 +30,18 @@ use protocol::id::base62_of_u128;
 use protocol::versions::ProtocolRange;
 use protocol::{Digest, KeyId};
 use raft::boxed;
-use telemetry::ACCESS_TARGET;
 use telemetry::traces::RequestSpan;
-use tracing::{Level, enabled, error, info};
+use tracing::error;
 
 use crate::error::{Code, InLog, Problem};
 use crate::foreign::{Ignored, Interface, ProtocolError};
 use crate::front_door::{Client, FrontDoor};
 use crate::headers::{self, IDEMPOTENCY_KEY, SKEP_NODE, TRACEPARENT, Trace, X_REQUEST_ID};
 use crate::metrics::Metrics;
-use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, PlacementReasons, Served, Unmerged};
+use crate::served::{IDEMPOTENT_REPLAYED, NotInLog, Served, Unmerged};
 use crate::status::Status;
 
+mod access;
 mod caller;
 
 pub use caller::CallerIdentity;
@@ -65,13 +65,6 @@ pub struct HttpState {
     pub front_door: Arc<FrontDoor>,
 }
 
-impl HttpState {
-    /// Nodes of earlier protocol versions cannot decode an audit record with a user agent.
-    fn audits_user_agents(&self) -> bool {
-        self.status.wire().active.is_some_and(|active| active >= ProtocolRange::PEOPLE)
-    }
-}
-
 impl std::fmt::Debug for HttpState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HttpState").finish_non_exhaustive()
@@ -89,7 +82,8 @@ pub struct Context {
     pub started: Instant,
     line: Line,
     client: Client,
-    audits_user_agent: bool,
+    /// The protocol version that was active when the request arrived; `None` without a cluster map.
+    pub(crate) protocol: Option<u16>,
     /// A 401 does not count as a failed authentication.
     is_excused: AtomicBool,
     caller: OnceLock<CallerIdentity>,
@@ -109,7 +103,7 @@ impl Context {
             trace,
             started: Instant::now(),
             line: Line::of(request),
-            audits_user_agent: !client.user_agent.is_empty() && http_state.audits_user_agents(),
+            protocol: http_state.status.wire().active,
             client,
             is_excused: AtomicBool::new(false),
             caller: OnceLock::new(),
@@ -157,6 +151,8 @@ impl Context {
     ) -> RequestInfo {
         let Line { method, path, idempotent } = self.line.clone();
         let Client { address, user_agent } = &self.client;
+        // Operators' requests are audited at every version, and older nodes cannot decode a user agent.
+        let has_user_agent = self.protocol >= Some(ProtocolRange::OLDEST_SERVED);
         RequestInfo {
             request: self.request_id.to_string(),
             actor,
@@ -168,7 +164,7 @@ impl Context {
             status: status.as_u16(),
             ms: u32::try_from(self.started.elapsed().as_millis()).unwrap_or(u32::MAX),
             idempotent,
-            user_agent: if self.audits_user_agent { user_agent.clone() } else { String::new() },
+            user_agent: if has_user_agent { user_agent.clone() } else { String::new() },
             details: Vec::new(),
         }
     }
@@ -268,7 +264,7 @@ async fn around(
 
     let took = context.started.elapsed();
     http_state.metrics.request_ended(&method, route, response.status(), took);
-    access_line(route, &response, took, &context, client_id.as_deref());
+    access::access_line(route, &response, took, &context, client_id.as_deref());
     if let Some(span) = span {
         end(span, &response, &http_state, &context);
     }
@@ -419,57 +415,6 @@ fn decorate(response: &mut Response, http_state: &HttpState, context: &Context) 
     if let Some(node) = http_state.status.node() {
         headers.insert(SKEP_NODE, node);
     }
-}
-
-fn access_line(
-    route: &str,
-    response: &Response,
-    took: Duration,
-    context: &Context,
-    client_id: Option<&str>,
-) {
-    if !enabled!(target: ACCESS_TARGET, Level::INFO) {
-        return;
-    }
-    let status = response.status().as_u16();
-    let ms = took.as_millis() as u64;
-    let places = response.extensions().get::<PlacementReasons>();
-    let request_id = &context.request_id;
-    let trace_id = context.trace.id();
-    let tenant = context.caller.get().map(|known| known.tenant);
-    let written = telemetry::line("request", |line| {
-        line.text("method", &context.line.method);
-        line.text("route", route);
-        line.number("status", status.into());
-        line.number("ms", ms);
-        line.text("request_id", request_id);
-        line.text("trace_id", &trace_id);
-        if let Some(tenant) = tenant {
-            line.shown("tenant", tenant);
-        }
-        if let Some(places) = places {
-            line.shown("scored_by", places);
-        }
-        if let Some(client_id) = client_id {
-            line.any("client_request_id", client_id);
-        }
-    });
-    if written {
-        return;
-    }
-    info!(
-        target: ACCESS_TARGET,
-        method = context.line.method,
-        route,
-        status,
-        ms,
-        %request_id,
-        %trace_id,
-        tenant = tenant.map(tracing::field::display),
-        scored_by = places.map(tracing::field::display),
-        client_request_id = client_id,
-        "request"
-    );
 }
 
 /// Ends the span of a traced request.

@@ -1,5 +1,7 @@
 //! Tests of rendering problems.
 
+use axum::http::header::RETRY_AFTER;
+
 use super::*;
 
 fn json(problem: &Problem) -> serde_json::Value {
