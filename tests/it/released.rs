@@ -143,16 +143,10 @@ async fn is_whole(cluster: &Cluster, truth: &Value, digest: ResultsDigest) -> Re
         if found["usage"].is_null() {
             wanted["usage"] = Value::Null;
         }
+        same(tenant, &found, &wanted)?;
         if let Some(workloads) = truth["truth"]["workloads"].get(tenant) {
-            // The fixture has a schedule for each 1 January, which may have fired since.
-            let is_scheduled = workloads["schedules"] != json!([]);
-            if !is_scheduled || today().year() == month.year() {
-                same(tenant, &found, &wanted)?;
-            }
             let are_equal = async || same(tenant, &workloads_of(&client).await?, workloads);
             eventually("the workloads", WITHIN, are_equal).await?;
-        } else {
-            same(tenant, &found, &wanted)?;
         }
     }
     replicas_are_equal(cluster).await

@@ -94,15 +94,15 @@ async fn owners(cluster: &Cluster, node: usize) -> Result<Vec<Value>> {
         same("the leader", &shard["leader"], &shard["preferred_leader"])?;
         owners.push(shard["leader"].clone());
     }
-    same("groups", owners.len(), 17).map(|()| owners)
+    same("groups", owners.len(), cluster.shards() + 1).map(|()| owners)
 }
 
 #[tier::api]
 async fn ci_goes_on_after_a_failed_tier_and_fails_at_its_end() -> Result<()> {
     for (middle, code, verdict) in [("true", 0, "passed"), ("false", 1, "FAILED")] {
         let script = format!(
-            "set -euo pipefail; source .ci/tiers; check() {{ {middle}; true; }}
-            tier first check; tier second true; summary"
+            "set -euo pipefail; source .ci/tiers; selected=(first second); check() {{ {middle}; true; }}
+            tier first check; tier unselected false; tier second true; summary"
         );
         let output =
             Command::new("bash").args(["-c", &script]).current_dir(root()).output().await?;
@@ -111,6 +111,23 @@ async fn ci_goes_on_after_a_failed_tier_and_fails_at_its_end() -> Result<()> {
         let summary = report.rsplit_once("s in all\n").map_or("", |(_, summary)| summary);
         let verdicts = summary.lines().take(2).filter_map(|line| line.rsplit(' ').next());
         same(&report, verdicts.collect(), vec![verdict, "passed"])?;
+    }
+    Ok(())
+}
+
+#[tier::api]
+async fn the_complete_run_fails_on_a_skip_that_is_not_listed() -> Result<()> {
+    const LIST: &str = ".ci/allowed-skips.txt";
+    for (list, what, code) in [("", "OCR", 0), (LIST, "OCR", 1), (LIST, "advisories", 0)] {
+        let script = format!(
+            "set -euo pipefail; source .ci/tiers; selected=(one); allowed_skips={list}
+            tier one echo 'test a ... SKIPPED: {what}: a reason'; summary"
+        );
+        let output =
+            Command::new("bash").args(["-c", &script]).current_dir(root()).output().await?;
+        let report = String::from_utf8(output.stdout)?;
+        same(&report, output.status.code(), Some(code))?;
+        ensure!(report.contains(&format!(": {what}: a reason\n\n== ")), "{report}");
     }
     Ok(())
 }

@@ -28,12 +28,11 @@ fn one(text: &str) -> Verdict {
 
 /// ONNX Runtime, where `ORT_DYLIB_PATH` names one.
 fn runtime() -> Option<Scanner> {
-    let scanner = Scanner::load(EngineChoice::Ort, Options::default()).ok();
-    #[expect(clippy::print_stderr, reason = "a test that checks nothing must say so")]
-    if scanner.is_none() {
-        eprintln!("SKIPPED: no libonnxruntime; set ORT_DYLIB_PATH to run this test");
+    if std::env::var_os("ORT_DYLIB_PATH").is_none() {
+        skip::skipped("ONNX Runtime", "set ORT_DYLIB_PATH");
+        return None;
     }
-    scanner
+    Some(Scanner::load(EngineChoice::Ort, Options::default()).unwrap())
 }
 
 fn reasons(text: &str, expected: &[&str]) {

@@ -29,7 +29,15 @@ pub(crate) async fn node_with(set: &str) -> Result<Option<Cluster>> {
 
 /// Starts a cluster and installs a set of models, if this machine has their files.
 pub(crate) async fn nodes_with(nodes: usize, set: &str) -> Result<Option<Cluster>> {
-    let cluster = Cluster::start(nodes, Options::default().set("inference.slots=1")).await?;
+    // Not `auto`, which would use the built-in engine without a word if the library were broken.
+    let engine = if std::env::var_os("ORT_DYLIB_PATH").is_some() {
+        "inference.engine=ort"
+    } else {
+        skipped("ONNX Runtime", "set ORT_DYLIB_PATH");
+        "inference.engine=rten"
+    };
+    let cluster =
+        Cluster::start(nodes, Options::default().set(engine).set("inference.slots=1")).await?;
     Ok(install(&cluster, set).await?.then_some(cluster))
 }
 

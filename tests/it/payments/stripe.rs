@@ -8,7 +8,7 @@ use super::stand_in::{API_KEY, Fault, StandIn};
 use super::*;
 use crate::backup;
 use crate::python_client::succeeded;
-use crate::stage::{on_nodes, skipped};
+use crate::stage::{Shared, on_nodes, skipped};
 
 /// Names a Python with `stripe` and `jsonschema`.
 const PYTHON: &str = "SKEP_CLIENTS_PYTHON";

@@ -16,9 +16,10 @@ const LINES: [&str; 3] = [
     "in good order until the end of the lease.",
 ];
 
-#[expect(clippy::print_stderr, reason = "a skipped test says so")]
 fn installed() -> Option<Tesseract> {
-    Tesseract::find("tesseract", "eng").inspect_err(|error| eprintln!("SKIPPED: OCR: {error}")).ok()
+    Tesseract::find("tesseract", "eng")
+        .inspect_err(|error| skip::skipped("OCR", &error.to_string()))
+        .ok()
 }
 
 /// A small page with Helvetica as `/F`. The reader rebuilds the missing table of the objects.

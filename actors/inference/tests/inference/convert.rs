@@ -21,20 +21,23 @@ struct Model {
 }
 
 impl Model {
-    /// A model with windows of 64 tokens, so that a short text has several.
-    #[expect(clippy::print_stderr, reason = "a skipped proof must be seen")]
-    fn load(repository: &str, task: Task, precision: Precision) -> Option<Self> {
+    /// The model on each engine, with windows of 64 tokens, so that a short text has several.
+    fn load(repository: &str, task: Task, precision: Precision) -> Vec<Self> {
         let Some(hub) = std::env::var_os("SKEP_HUB").map(PathBuf::from) else {
-            eprintln!("SKIPPED: {repository}: SKEP_HUB names no folder");
-            return None;
+            skip::skipped(repository, "SKEP_HUB names no folder");
+            return Vec::new();
         };
         let recipe = Recipe::new(task, precision);
         let mut converted = convert(&hub.join(repository), &recipe).expect("a known model");
         converted.manifest.tokens_max = 64;
         let dir = tempfile::tempdir().expect("a folder");
         converted.write(dir.path()).expect("room on the disk");
-        let scorer = Scorer::load(dir.path(), EngineChoice::Auto, None).expect("a valid bundle");
-        Some(Self { scorer, labels: converted.manifest.labels })
+        let mut models = Vec::new();
+        for engine in engines() {
+            let scorer = Scorer::load(dir.path(), engine, None).expect("a valid bundle");
+            models.push(Self { scorer, labels: converted.manifest.labels.clone() });
+        }
+        models
     }
 
     fn score(&mut self, text: &str) -> Vec<f32> {
@@ -42,16 +45,25 @@ impl Model {
     }
 }
 
+fn engines() -> Vec<EngineChoice> {
+    if std::env::var_os("ORT_DYLIB_PATH").is_none() {
+        skip::skipped("ONNX Runtime", "set ORT_DYLIB_PATH");
+        return vec![EngineChoice::Rten];
+    }
+    vec![EngineChoice::Rten, EngineChoice::Ort]
+}
+
 #[test]
 fn a_reranker_gives_the_scores_of_its_model_card() {
     for (precision, tolerance) in [(Precision::Float, 0.001), (Precision::Int8, 0.4)] {
-        let Some(mut model) = Model::load(RERANKER, Task::Reranker, precision) else { return };
-        for (passage, published) in [(ANSWER, 8.607), (OTHER, -4.320)] {
-            let score = model.score(&pair(QUESTION, passage))[0];
-            assert!(
-                (score - published).abs() < tolerance,
-                "{precision:?}: {score}, not {published}"
-            );
+        for mut model in Model::load(RERANKER, Task::Reranker, precision) {
+            for (passage, published) in [(ANSWER, 8.607), (OTHER, -4.320)] {
+                let score = model.score(&pair(QUESTION, passage))[0];
+                assert!(
+                    (score - published).abs() < tolerance,
+                    "{precision:?}: {score}, not {published}"
+                );
+            }
         }
     }
 }
@@ -59,27 +71,35 @@ fn a_reranker_gives_the_scores_of_its_model_card() {
 #[test]
 fn a_reader_finds_an_answer_beyond_its_first_window() {
     let repository = "deepset/tinyroberta-squad2";
-    let Some(mut model) = Model::load(repository, Task::Reader, Precision::Int8) else { return };
-    let passage = format!("{}{ANSWER}", "The café </s> in Rome is open. ".repeat(8));
-    let span = Span::of(&model.score(&pair(QUESTION, &passage))).unwrap();
-    assert_eq!((&passage[span.bytes], span.margin > 0.0), ("3,520,031", true));
-    assert!(Span::of(&model.score(&pair(QUESTION, OTHER))).unwrap().margin < 0.0);
-    assert_eq!(Span::of(&model.score(&pair(&QUESTION.repeat(20), ""))), None);
+    for mut model in Model::load(repository, Task::Reader, Precision::Int8) {
+        let passage = format!("{}{ANSWER}", "The café </s> in Rome is open. ".repeat(8));
+        let span = Span::of(&model.score(&pair(QUESTION, &passage))).unwrap();
+        assert_eq!((&passage[span.bytes], span.margin > 0.0), ("3,520,031", true));
+        assert!(Span::of(&model.score(&pair(QUESTION, OTHER))).unwrap().margin < 0.0);
+        assert_eq!(Span::of(&model.score(&pair(&QUESTION.repeat(20), ""))), None);
+    }
 }
 
 #[test]
 fn a_tagger_finds_each_name_once_in_overlapping_windows() {
     let repository = "dslim/bert-base-NER";
-    let Some(mut model) = Model::load(repository, Task::Tagger, Precision::Int8) else { return };
-    let text = "Yesterday the café paid Wolfgang Schmitzberger for it. ".repeat(12);
-    let found = entities(&model.score(&text), &model.labels).unwrap();
-    let found: Vec<_> = found.iter().map(|one| (&*one.kind, &text[one.bytes.clone()])).collect();
-    assert_eq!(found, [("per", "Wolfgang Schmitzberger"); 12]);
-    assert_eq!(entities(&model.score(""), &model.labels), Some(Vec::new()));
+    for mut model in Model::load(repository, Task::Tagger, Precision::Int8) {
+        let text = "Yesterday the café paid Wolfgang Schmitzberger for it. ".repeat(12);
+        let found = entities(&model.score(&text), &model.labels).unwrap();
+        let found: Vec<_> =
+            found.iter().map(|one| (&*one.kind, &text[one.bytes.clone()])).collect();
+        assert_eq!(found, [("per", "Wolfgang Schmitzberger"); 12]);
+        assert_eq!(entities(&model.score(""), &model.labels), Some(Vec::new()));
+    }
 }
 
 #[test]
 fn deberta_and_modernbert_give_the_scores_of_transformers() {
+    engines().into_iter().for_each(check_scores_of_transformers);
+}
+
+#[cfg(test)]
+fn check_scores_of_transformers(engine: EngineChoice) {
     for kind in ["deberta", "deberta-unshared", "modernbert"] {
         let source =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/models").join(kind);
@@ -89,7 +109,7 @@ fn deberta_and_modernbert_give_the_scores_of_transformers() {
         let scores = |recipe: &Recipe| {
             let dir = tempfile::tempdir().unwrap();
             convert(&source, recipe).unwrap().write(dir.path()).unwrap();
-            Scorer::load(dir.path(), EngineChoice::Auto, None).unwrap().score(&texts).unwrap()
+            Scorer::load(dir.path(), engine, None).unwrap().score(&texts).unwrap()
         };
         let mut detector = Recipe::new(Task::Detector, Precision::Float);
         detector.attack_labels.extend((kind == "deberta-unshared").then(|| "LABEL_1".to_owned()));
