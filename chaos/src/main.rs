@@ -254,7 +254,11 @@ enum Command {
     },
     /// Check with strace that a write is acknowledged only after its log records are synced
     FsyncOrder,
-    /// Run the scenarios on loopback briefly
+    /// Run the scenarios that look for lost writes, briefly
+    Gate,
+    /// Run the scenarios that judge rates, fairness, clocks and reaction times, briefly; they need a quiet machine
+    Timing,
+    /// Run both `gate` and `timing`
     Short,
     /// Run the scenarios on loopback with the number of rounds that a release must pass
     Full,
@@ -356,33 +360,46 @@ async fn run_scenario(run: &Run, command: Command) -> Result<()> {
             Box::pin(nights::run(run, site.as_deref(), nights)).await
         }
         Command::FsyncOrder => fsync_order::run(run).await,
-        Command::Short => {
-            in_turn(run, SHORT).await?;
+        Command::Gate => lost_writes(run, &SHORT).await,
+        Command::Timing | Command::Short => {
+            if matches!(command, Command::Short) {
+                lost_writes(run, &SHORT).await?;
+            }
+            timing(run, &SHORT).await?;
             lasting::run(run, SHORT.lasting).await
         }
         // The clocks stay wrong for an hour in all, so the other scenarios run meanwhile.
         Command::Full => {
             let lasting = Box::pin(lasting::run(run, FULL.lasting));
-            tokio::try_join!(lasting, Box::pin(in_turn(run, FULL))).map(drop)
+            let others = Box::pin(async {
+                lost_writes(run, &FULL).await?;
+                timing(run, &FULL).await
+            });
+            tokio::try_join!(lasting, others).map(drop)
         }
     }
 }
 
-/// All scenarios on loopback but `lasting`.
-async fn in_turn(run: &Run, rounds: Rounds) -> Result<()> {
+/// The scenarios that look for lost writes.
+async fn lost_writes(run: &Run, rounds: &Rounds) -> Result<()> {
     crash_one::run(run, rounds.crash_one).await?;
     crash_all::run(run, rounds.crash_all).await?;
     restart_all::run(run, rounds.restart_all).await?;
     damage::run(run, rounds.damage).await?;
     partition::run(run, rounds.partition).await?;
-    give_way::run_cuts(run, rounds.one_way).await?;
-    give_way::run_disks(run, rounds.bad_disk).await?;
     power_cut::run(run, rounds.power_cut).await?;
     job_owner::run(run, rounds.job_owner).await?;
+    once::run(run, rounds.once, once::AT_ONCE).await?;
+    fsync_order::run(run).await
+}
+
+/// The other scenarios on loopback, but for `lasting`.
+async fn timing(run: &Run, rounds: &Rounds) -> Result<()> {
+    give_way::run_cuts(run, rounds.one_way).await?;
+    give_way::run_disks(run, rounds.bad_disk).await?;
     rate::run(run, None, rounds.rate_s).await?;
     month::run(run, rounds.month_units).await?;
     revoke::run(run, None, rounds.revoke).await?;
-    once::run(run, rounds.once, once::AT_ONCE).await?;
     concurrency::run(run, rounds.concurrency_s).await?;
     events::run(run, rounds.events).await?;
     uneven::run(run, rounds.uneven_s).await?;
@@ -392,7 +409,7 @@ async fn in_turn(run: &Run, rounds: Rounds) -> Result<()> {
         rolling::run(run).await?;
         move_kills::run(run, 0..move_kills).await?;
     }
-    fsync_order::run(run).await
+    Ok(())
 }
 
 #[cfg(test)]

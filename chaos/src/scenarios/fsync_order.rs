@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) async fn run(run: &Run) -> Result<()> {
     if let Some(reason) = unavailable() {
-        run.report.summary(&format!("SKIPPED fsync-order: 0 acknowledgements checked: {reason}"));
+        run.report.summary(&format!("SKIPPED: fsync-order: 0 acknowledgements checked: {reason}"));
         return Ok(());
     }
     for nodes in [1, 3] {

@@ -83,7 +83,7 @@ pub(crate) async fn run(run: &Run, fault: Option<Fault>, secs: u64) -> Result<()
                 let live = Live::start_walled(NODES, &[], library).await?;
                 act(run, live, &[Fault::Clock], time).await?;
             }
-            Err(error) => run.report.summary(&format!("SKIPPED rate, Clock: {error}")),
+            Err(error) => run.report.summary(&format!("SKIPPED: rate, Clock: {error}")),
         }
     }
     Ok(())
