@@ -103,8 +103,9 @@ async fn check(tenant: &Tenant<'_>, operation: &Operation, right: Right) -> Resu
         return right.check(tenant, operation).await;
     }
     for caller in &tenant.callers {
-        let status = tenant.send(caller, probe(operation, right)).await?.status;
-        ensure!(status < 500, "{}: {status}", caller.name);
+        let response = tenant.send(caller, probe(operation, right)).await?;
+        let status = response.status;
+        ensure!(status < 500, "{}: {}", caller.name, response.text());
         let refusal = [401, 403].contains(&status).then_some(status);
         same(&format!("the refusal of {}", caller.name), refusal, right.refusal(caller))?;
     }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use client::Call;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use tests::Cluster;
 use tests::raw::Request;
@@ -14,25 +15,34 @@ const PASSWORD: &str = "a released password 1";
 /// Compares the accounts with the fixture, if it has any. The sign-ins add records to the audit.
 pub(super) async fn are_whole(cluster: &Cluster, truth: &Value) -> Result<()> {
     let accounts = truth["truth"]["accounts"].as_object().into_iter().flatten();
+    // Invoices have had a due date since 1.0.0, the first fixture with teamwork.
+    let term = truth["truth"].get("teamwork").map(|_| SignedDuration::from_hours(14 * 24));
     for (tenant, wanted) in accounts.filter(|(_, wanted)| !wanted.is_null()) {
         let key = text(&truth["keys"], tenant)?;
         same(tenant, &account_of(cluster, tenant, &key).await?, wanted)?;
-        eventually("the books", WITHIN, async || owes_what_it_owed(cluster, &key).await).await?;
+        eventually("the books", WITHIN, async || owes_what_it_owed(cluster, &key, term).await)
+            .await?;
     }
     Ok(())
 }
 
 /// A credit of the operator has paid the released invoice. The books find no debt and no money in that.
-async fn owes_what_it_owed(cluster: &Cluster, key: &str) -> Result<()> {
+async fn owes_what_it_owed(
+    cluster: &Cluster,
+    key: &str,
+    term: Option<SignedDuration>,
+) -> Result<()> {
     let get = async |path: &str| call(cluster, 0, key, "GET", path, None).await?.ok(200);
     let account = get("/v1/account").await?;
     let money = json!([account["collect"], account["open_minor"], account["prepaid_minor"]]);
     same("the account", money, json!([false, 0, 0]))?;
     let invoices = get("/v1/invoices?order=asc").await?["data"].take();
     let first = &invoices[0];
-    let settled =
-        json!([first["status"], first["due_at"], first["paid_minor"], first["granted_minor"]]);
-    same("the released invoice", settled, json!(["paid", null, 0, first["credit_minor"]]))?;
+    let settled = json!([first["status"], first["paid_minor"], first["granted_minor"]]);
+    same("the released invoice", settled, json!(["paid", 0, first["credit_minor"]]))?;
+    let time = |name| text(first, name).ok()?.parse::<Timestamp>().ok();
+    let due_at = term.map(|term| time("issued_at").map(|at| at + term).context("not issued"));
+    same("its due date", time("due_at"), due_at.transpose()?)?;
     let spent: u64 = column(&invoices, "credit_minor").iter().filter_map(Value::as_u64).sum();
     let credits = get("/v1/credits").await?;
     let given = credits["balance_minor"].as_u64().map(|left| left + spent);
