@@ -2,6 +2,7 @@
 
 use axum::Json;
 use protocol::records::{Collection, RecordKey};
+use protocol::versions::ProtocolRange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use web::app::App;
@@ -38,6 +39,7 @@ async fn get(app: App, caller: Caller<JOBS_READ>, id: Keyed) -> Result<Json<Note
 }
 
 pub(crate) fn declaration() -> Declaration {
-    Declaration::of(|| Operations::new().with(handler!(get), Guards::READ))
+    const GUARDS: Guards = Guards::READ.since(ProtocolRange::OLDEST_SERVED);
+    Declaration::of(|| Operations::new().with(handler!(get), GUARDS))
         .collection::<Note>(Export::With(Kind::new(|_: &mut Note, _| Ok(()))), Erase::Kept)
 }
