@@ -9,7 +9,7 @@ use protocol::billing::books::{Change, Condition, Statement};
 use protocol::records::timers::Queue;
 use tracing::warn;
 use web::app::App;
-use web::error::{Problem, internal};
+use web::error::{Code, Problem, internal};
 use web::timers::{AfterRestore, Due, TimerQueue};
 
 use crate::booking::{self, Changes};
@@ -28,6 +28,9 @@ pub(crate) const TIMERS: TimerQueue = TimerQueue {
 };
 /// The least pause after a failure of Stripe or of the backup location.
 const RETRY_MS: u64 = 5_000;
+/// The cluster itself is busy or elects an owner.
+const CLUSTER_FAILURES: [Code; 4] =
+    [Code::NoLeader, Code::NoQuorum, Code::Overloaded, Code::Deadline];
 
 async fn step(due: Due) -> Result<Duration, Problem> {
     let app = &due.app;
@@ -48,6 +51,8 @@ async fn step(due: Due) -> Result<Duration, Problem> {
     let wakes_at = match charges::advance(app, &statement, &call).await {
         Ok(true) => return Ok(Duration::ZERO),
         Ok(false) => charges::next_date(app, &statement),
+        // The timer repeats the step in a second. The pause below, of up to an hour, is meant for Stripe.
+        Err(problem) if CLUSTER_FAILURES.contains(&problem.code()) => return Err(problem),
         Err(problem) => {
             warn!(%tenant, reason = problem.message(), "invoices not collected yet");
             Some(charges::retry_date(&statement))
