@@ -12,6 +12,7 @@ use protocol::nodes::Command;
 use protocol::recorded_time::RecordedTime;
 use protocol::versions::ProtocolRange;
 use protocol::{GroupId, Time};
+use raft::failpoint::clock_ahead;
 use raft::faults::{self, FaultKind};
 use raft::{Group, NodeHost};
 use tracing::debug;
@@ -123,9 +124,15 @@ impl Count {
 fn update(host: &NodeHost, count: &mut Count) {
     let meta = host.group(GroupId::META);
     let record = recorded(host).last;
+    let ahead = clock_ahead();
     let boot_us = boot_us();
     let own_us = wall_us();
-    let median_us = median_wall(boot_us).0 * 1000;
+    // All nodes of a test have one clock, and a report that was on its way during a step would undo the step.
+    let median_us = if ahead.is_zero() { median_wall(boot_us).0 * 1000 } else { own_us };
+    if clock_ahead() != ahead {
+        // A test has moved the clocks between these readings, and the offset would count that step again.
+        return;
+    }
     let clocks_us =
         if own_us.abs_diff(median_us) < OWN_CLOCK_WITHIN_US { own_us } else { median_us };
     let counted_us = count.instead_of(clocks_us, record, boot_us);
