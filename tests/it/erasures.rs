@@ -230,6 +230,28 @@ async fn only_ids_are_left(cluster: &Cluster, home: &Account) -> Result<()> {
 }
 
 #[tier::faults]
+async fn an_erased_title_leaves_the_checkpoint_that_has_it() -> Result<()> {
+    let cluster = Cluster::start(1, Options::default().patient()).await?;
+    let desk = Desk::of(&cluster, &unlimited_account(&cluster, "home").await?);
+    let mut ids = Vec::new();
+    for title in ["liquorice", "nougat", "marzipan", "marzipan", "marzipan"] {
+        ids.push(desk.store(json!({"title": title, "text": "Minutes."})).await?);
+    }
+    let client = desk.client()?;
+    let erase = async |documents: &[String]| {
+        let new = NewErasure { documents: documents.to_vec(), user: None };
+        completed(&client, &client.create_erasure(&new).await?.body.id).await
+    };
+    // This writes the other documents into a checkpoint.
+    erase(&ids[..1]).await?;
+    let files = files_with(&cluster, "marzipan");
+    ensure!(files.iter().any(|file| file.contains("/checkpoint/")), "{files:?}");
+
+    erase(&ids[2..]).await?;
+    same("files", files_with(&cluster, "marzipan"), Vec::new())
+}
+
+#[tier::faults]
 async fn the_copies_of_a_deleted_document_leave_the_routes_at_once_and_the_files_in_time() {
     let options = Options::default().patient().set("storage.erase_within_s=12");
     on_three_nodes(options, async |cluster| {

@@ -174,6 +174,9 @@ impl<K: Key, V: Value> Paged<K, V> {
     }
 
     /// Takes rows of the base for a new file. Returns whether all were taken.
+    ///
+    /// Leaves out the rows that frozen changes replace: their bytes would stay in the free space of a page, and so
+    /// outlive an erasure.
     fn copy(&mut self, most: usize, out: &mut Vec<Change>) -> bool {
         let (Some((next, copied)), Some(table)) = (&mut self.copying, &self.base) else {
             return true;
@@ -183,7 +186,9 @@ impl<K: Key, V: Value> Paged<K, V> {
             let (key, value) = table.checked(row);
             copied.replace(table.number, &key, None, Some(&value));
             *next = Excluded(key.clone());
-            out.push(Change { key, value: Some(value) });
+            let is_replaced = self.frozen.contains_key(&table.checked(codec::decode_key(&key)));
+            // A deletion in its place, because an empty slice would end the checkpoint.
+            out.push(Change { key, value: (!is_replaced).then_some(value) });
         }
         if rows.peek().is_some() {
             return false;

@@ -88,3 +88,30 @@ fn a_start_after_a_failed_read_checks_every_row() {
     let opened = Checkpoint::open(dir.path(), GROUP, REPLICA, FileOptions::default());
     assert!(matches!(opened, Err(CheckpointError::Damaged { .. })));
 }
+
+#[test]
+fn a_new_file_never_gets_the_earlier_value_of_a_row() {
+    let dir = TempDir::new().unwrap();
+    let (checkpoint, _) = open(&dir);
+    let mut world = World::upgraded();
+    (0..30).for_each(|number| world.submit(number));
+    world.write(&checkpoint);
+    world.saved(&checkpoint);
+    // This cancels jobs that are in the file.
+    (30..60).for_each(|number| world.submit(number));
+
+    world.machine.change_all();
+    let head = world.head();
+    let mut stored = std::collections::BTreeSet::new();
+    let next = || {
+        let rows = world.machine.take(1);
+        for row in &rows {
+            let name = (row.table, row.change.key.clone());
+            assert!(!stored.contains(&name), "{name:?} is overwritten");
+            stored.extend(row.change.value.as_ref().map(|_| name));
+        }
+        rows
+    };
+    checkpoint.write(head, true, next).unwrap();
+    assert_eq!(loaded(&dir).machine.digest(), world.machine.digest());
+}
