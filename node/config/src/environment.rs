@@ -76,7 +76,9 @@ impl Variables {
         }
         let wanted = rest.to_lowercase().replace("__", "_");
         let far = |key: &String| distance(&key.replace('.', "_"), &wanted);
-        match self.keys.iter().map(|key| (far(key), key)).min() {
+        let length = wanted.chars().count();
+        let similar = self.keys.iter().filter(|key| key.len().abs_diff(length) <= MISSPELT_MAX);
+        match similar.map(|key| (far(key), key)).min() {
             Some((0, key)) => Meaning::Setting(key.clone()),
             Some((1..=MISSPELT_MAX, _)) => Meaning::Misspelt,
             Some(_) | None => Meaning::Foreign,
