@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 
 use crate::stage::lasting;
 
-/// A test that takes longer waits for an event that will not come.
-const TEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// A test that takes longer waits for an event that will not come. The longest needs five minutes on two idle cores.
+const TEST_TIMEOUT: Duration = Duration::from_secs(900);
 /// A test of faults that takes longer mostly waits for timers, so one further test may run beside such tests.
 const TURN: Duration = Duration::from_secs(20);
 const TIMES_FILE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/test-times.tsv");
