@@ -234,7 +234,9 @@ async fn an_erased_title_leaves_the_checkpoint_that_has_it() -> Result<()> {
     let cluster = Cluster::start(1, Options::default().patient()).await?;
     let desk = Desk::of(&cluster, &unlimited_account(&cluster, "home").await?);
     let mut ids = Vec::new();
-    for title in ["liquorice", "nougat", "marzipan", "marzipan", "marzipan"] {
+    // They fill several pages, each of which keeps most of its rows.
+    for number in 0..60 {
+        let title = if number % 3 == 1 { "marzipan" } else { "liquorice" };
         ids.push(desk.store(json!({"title": title, "text": "Minutes."})).await?);
     }
     let client = desk.client()?;
@@ -247,7 +249,7 @@ async fn an_erased_title_leaves_the_checkpoint_that_has_it() -> Result<()> {
     let files = files_with(&cluster, "marzipan");
     ensure!(files.iter().any(|file| file.contains("/checkpoint/")), "{files:?}");
 
-    erase(&ids[2..]).await?;
+    erase(&Vec::from_iter(ids.into_iter().skip(1).step_by(3))).await?;
     same("files", files_with(&cluster, "marzipan"), Vec::new())
 }
 
