@@ -1,6 +1,8 @@
 //! Runs a model in a process of its own, as the node sees it. If a batch gets no answer, the process is ended and the
 //! reason is returned, so that a model cannot harm the node.
 
+mod timed;
+
 use std::ffi::OsString;
 use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
@@ -10,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use self::timed::{Timed, core_wait};
 use super::EngineChoice;
 use super::frame::{self, Batch, Load, Loaded, Scores};
 
@@ -69,6 +72,8 @@ impl Process {
             // These open the root key.
             .env_remove("VAULT_TOKEN")
             .env_remove("AWS_SECRET_ACCESS_KEY")
+            // A backtrace would delay the end of a failed process, and hide its last line, which has the cause.
+            .env_remove("RUST_BACKTRACE")
             // Commits memory only when it is used, because the memory limit counts committed memory.
             .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
             // Keeps signals of a terminal from the process: the node gets them and ends its processes.
@@ -108,7 +113,7 @@ impl Process {
         self.bytes
     }
 
-    /// Scores texts: one vector each. Blocks for at most the time limit of a batch.
+    /// Scores texts: one vector each. Blocks until the scores come or the time of the batch is over.
     pub fn score(&mut self, texts: &[&str]) -> Result<Vec<Vec<f32>>, BatchError> {
         let sent = Batch::write(&mut self.socket, texts);
         match sent.and_then(|()| self.answer::<Scores>(self.batch_limit)) {
@@ -120,7 +125,7 @@ impl Process {
     }
 
     fn answer<T: serde::de::DeserializeOwned>(&mut self, limit: Duration) -> io::Result<T> {
-        frame::read(&mut Timed { socket: &self.socket, until: Instant::now() + limit })
+        frame::read(&mut Timed::new(&self.socket, limit, || core_wait(self.child.id())))
     }
 
     /// Ends the process and returns the reason.
@@ -182,22 +187,4 @@ impl Drop for Process {
 #[allow(clippy::disallowed_methods, reason = "a slot's own thread waits for a process that ends")]
 fn pause() {
     std::thread::sleep(Duration::from_millis(2));
-}
-
-/// Reads from a socket until a deadline, over any number of reads.
-struct Timed<'s> {
-    socket: &'s UnixStream,
-    until: Instant,
-}
-
-impl io::Read for Timed<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let left = self.until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        self.socket.set_read_timeout(Some(left))?;
-        let mut socket = self.socket;
-        socket.read(buffer)
-    }
 }
