@@ -29,7 +29,8 @@ const PHC_HEAD: &str = "$argon2id$v=19$m=19456,t=2,p=1$";
 const TOO_COMMON: &str =
     "is too easy to guess: it is a common password, a simple pattern or a part of the address";
 const THREADS_MAX: usize = 16;
-const NICENESS: i32 = 10;
+/// Between requests and inference, because a person waits. With that of inference, a busy machine refuses sign-ins.
+const NICENESS: i32 = 5;
 /// An idle thread frees its memory after this time.
 const IDLE: Duration = Duration::from_secs(60);
 
