@@ -92,8 +92,16 @@ async fn followed_through_kills(cluster: &mut Cluster, home: &Account) -> Result
             while let Some(event) = events.next().await? {
                 seen.push(event);
             }
-            cluster.restart(at).await?;
             killed += 1;
+            if killed == cluster.len() {
+                cluster.restart(at).await?;
+                continue;
+            }
+            // The job could end during a slow restart, before the other nodes were killed.
+            let nodes = cluster.clients_of(&home.key)?;
+            nodes.pause_job(&job, &client::new_idempotency_key()).await?;
+            cluster.restart(at).await?;
+            nodes.resume_job(&job, &client::new_idempotency_key()).await?;
         }
     }
     same("nodes that were killed", killed, cluster.len())?;

@@ -25,7 +25,8 @@ const WILDCARD: char = '…';
 const SHOWN_PORT: u16 = 7700;
 /// The shell prints this line after each block.
 const BLOCK_END: &str = "-- end of block --\n";
-const COMMANDS_WITHIN: Duration = Duration::from_secs(60);
+/// For all commands of a page. Some of them download packages.
+const COMMANDS_WITHIN: Duration = Duration::from_secs(300);
 const PORT_ATTEMPTS_MAX: usize = 100;
 
 #[tier::programs]

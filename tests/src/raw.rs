@@ -9,8 +9,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Longest wait for a response.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+/// Longest wait for a response. It exceeds the two minutes for which a busy node lets a sign-in wait.
+pub const ANSWER_WITHIN: Duration = Duration::from_secs(150);
 /// Upper limit for the size of a problem document.
 const PROBLEM_BYTES_MAX: usize = 4096;
 /// Members of every problem document.

@@ -21,8 +21,9 @@ async fn used(cluster: &Cluster, key: &str) -> Result<u64> {
 async fn stored_bytes_refuse_writes_and_fall_with_deletions_after_a_failover() {
     on_three_nodes(Options::default(), async |cluster| {
         let Account { key, .. } = limited(cluster, json!({"max_stored_bytes": 100_000})).await?;
-        let job =
-            json!({"type": "scan", "documents": [{"id": "a", "content": "a b ".repeat(4_000)}]});
+        // A repeated word would be quarantined, and the month's count of those is a record that stays.
+        let content = Vec::from_iter((1_000..4_200).map(|number| number.to_string())).join(" ");
+        let job = json!({"type": "scan", "documents": [{"id": "a", "content": content}]});
         let job_id =
             text(&send_as(cluster, &key, "POST /v1/jobs", job.clone()).await?.ok(202)?, "id")?;
         let (file, target) = announce(cluster, &key, "a.txt").await?;

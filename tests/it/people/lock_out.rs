@@ -1,18 +1,14 @@
 //! Five wrong passwords lock an account for a client, on all nodes together.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use client::Retry;
 use futures::future::try_join_all;
 use serde_json::json;
+use tests::raw::ANSWER_WITHIN;
 use tests::{Cluster, Options};
 
 use super::{PASSWORD, Person, new_address, sign_in};
 use crate::stage::{call, on_shared_nodes, on_three_nodes, same};
-
-/// Hashes have a low priority, so they take long beside other tests.
-const HASHED_WITHIN: Duration = Duration::from_secs(150);
 
 /// The statuses of so many sign-ins at once, on all nodes, in ascending order.
 async fn at_once(cluster: &Cluster, count: usize, email: &str, password: &str) -> Result<Vec<u16>> {
@@ -48,7 +44,7 @@ async fn two_hundred_right_passwords_at_once_succeed_after_four_wrong_ones() {
         let mut clients = Vec::new();
         for i in 0..cluster.len() {
             clients
-                .push(cluster.client(i)?.with_timeout(HASHED_WITHIN).with_retry(Retry::NO_RETRY));
+                .push(cluster.client(i)?.with_timeout(ANSWER_WITHIN).with_retry(Retry::NO_RETRY));
         }
         let clients = clients.iter().cycle().take(200);
         try_join_all(clients.map(|client| client.sign_in(&author.email, PASSWORD, None))).await?;

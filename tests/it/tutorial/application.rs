@@ -1,17 +1,13 @@
 //! Follows the guide to the example application, with the SDKs packed as for a release.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use tests::tree::{read, root};
 use tokio::process::Command;
 
-use super::{Reader, Step, compare, steps};
+use super::{COMMANDS_WITHIN, Reader, Step, compare, steps};
 use crate::stage::skipped;
 
 const PAGE: &str = "node/docs/guides/application.md";
-/// The commands download packages.
-const COMMANDS_WITHIN: Duration = Duration::from_secs(300);
 const NEEDS: &str = "hash git jq node npm && python3 -c 'import ensurepip'";
 
 #[tier::programs]

@@ -2,17 +2,15 @@
 //! address, where a stand-in for `systemctl` runs the command line of the shipped unit as its user.
 
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use tests::free_ports;
 use tests::tree::{read, root};
 
-use super::{Reader, compare, steps};
+use super::{COMMANDS_WITHIN, Reader, compare, steps};
 use crate::stage::skipped;
 
 const PAGE: &str = "node/docs/guides/production.md";
-const COMMANDS_WITHIN: Duration = Duration::from_secs(300);
 const NEEDS: &str = "hash curl jq openssl setpriv useradd && unshare --mount true";
 
 #[tier::programs]
